@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .ONESHELL:
 .DEFAULT_GOAL := help
-.PHONY: help root packages build cluster demo test bench book dist clean-cluster
+.PHONY: help root packages build cluster demo test test-all bench book dist clean-cluster
 
 CLUSTER := tests/cluster/cluster
 
@@ -15,7 +15,7 @@ root:
 	@$(CLUSTER) check root
 
 packages: ## install what building and testing need (Debian, as root)
-	@tests/packages
+	@tests/packages all
 
 build: ## the plugin, target/release/kubectl-stateful, and beside it the mover that `migrate` copies into pods
 	@cargo build --locked --release
@@ -32,8 +32,11 @@ CONTEXT := # from the command line only, never from the environment
 demo: ## recorded screens after a few minutes, then a live PostgreSQL; CONTEXT=NAME: on that cluster instead of one on this machine
 	@demo/run '$(CONTEXT)'
 
-test: root packages ## lints, unit tests, scenes, then live tests on clusters of their own
-	@tests/all
+test: ## lints, unit tests, scenes and the core of the live tests; without root or Debian, what needs neither
+	@tests/all core
+
+test-all: root ## the same with all live tests
+	@tests/all all
 
 bench: ## measure the plugin against kubectl and the engines' own tools: 30,000 pods, scale-downs, switchovers, migrations
 	@tests/bench/run

@@ -12,6 +12,11 @@ defaults:
     shell: bash
 
 jobs:
+  test:
+    uses: ./.github/workflows/suite.yml
+    with:
+      target: test-all
+
   mover:
     strategy:
       matrix:
@@ -66,7 +71,7 @@ jobs:
           path: dist/*.tar.gz
 
   publish:
-    needs: archive
+    needs: [archive, test]
     runs-on: ubuntu-24.04
     permissions:
       contents: write # creates the release

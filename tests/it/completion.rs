@@ -55,6 +55,7 @@ fn scripts_in_the_repository_are_up_to_date() {
 }
 
 #[test]
+#[ignore = "needs zsh, fish"]
 fn scripts_are_valid_in_their_shells() {
     let home = Home::new();
     for (shell, extension) in [("bash", "bash"), ("zsh", "zsh"), ("fish", "fish"), ("sh", "")] {

@@ -159,15 +159,17 @@ fn every_rule_detects_a_violation() {
     }
 }
 
+const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
+const MOVER_VERSION: &str = concat!("kubectl-stateful-mover ", env!("CARGO_PKG_VERSION"), "\n");
+
 fn run(program: &str, arguments: &[&str]) -> String {
     let output = Command::new(program).args(arguments).output().unwrap();
     assert!(output.status.success(), "{program}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// `make test` runs this test by name after `make dist`.
 #[test]
-#[ignore = "looks at dist/, which `make dist` makes: cargo test --test it krew -- --ignored"]
+#[ignore = "needs dist"]
 fn the_manifest_and_the_archives_in_dist_belong_together() {
     let path = root().join("dist/stateful.yaml");
     let manifest = std::fs::read_to_string(&path).expect("dist/stateful.yaml is not there: run `make dist` first");
@@ -193,26 +195,20 @@ fn the_manifest_and_the_archives_in_dist_belong_together() {
     assert!(ran, "no archive is for this machine: run `make dist` here");
 }
 
-/// Runs a mover in an empty root directory, without libraries, loader or resolver configuration.
-#[expect(clippy::print_stderr, reason = "a test prints why it is skipped")]
-fn assert_runs_standalone(directory: &Path, mover: &str) {
-    let version = format!("kubectl-stateful-mover {}\n", env!("CARGO_PKG_VERSION"));
-    assert_eq!(run(directory.join(mover).to_str().unwrap(), &["--version"]), version);
+/// The root directory has no libraries, loader or resolver configuration.
+#[test]
+#[ignore = "needs dist, root"]
+fn the_mover_in_dist_runs_in_an_empty_root_directory() {
     let alone = tempfile::TempDir::new().unwrap();
-    std::fs::copy(directory.join(mover), alone.path().join("mover")).unwrap();
-    let output = Command::new("chroot").arg(alone.path()).args(["/mover", "--version"]).output().unwrap();
-    if String::from_utf8_lossy(&output.stderr).contains("Operation not permitted") {
-        eprintln!("skipped: a directory that is the whole world of a program needs root");
-        return;
-    }
-    assert_eq!(String::from_utf8_lossy(&output.stdout), version, "{output:?}");
+    let mover = root().join(format!("dist/kubectl-stateful-mover-linux-{ARCHITECTURE}"));
+    std::fs::copy(mover, alone.path().join("mover")).unwrap();
+    assert_eq!(run("chroot", &[alone.path().to_str().unwrap(), "/mover", "--version"]), MOVER_VERSION);
 }
 
 /// Unpacks an archive as krew does, and starts its programs if they are for this machine.
 fn runs_as_installed(platform: &Value, archive: &str) -> bool {
-    let arch = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
-    let here =
-        text(platform, "/selector/matchLabels/os") == "linux" && text(platform, "/selector/matchLabels/arch") == arch;
+    let here = text(platform, "/selector/matchLabels/os") == "linux"
+        && text(platform, "/selector/matchLabels/arch") == ARCHITECTURE;
     if !here {
         return false;
     }
@@ -224,7 +220,8 @@ fn runs_as_installed(platform: &Value, archive: &str) -> bool {
     for (mover, architecture) in MOVERS.iter().filter(|(mover, _)| file(mover).exists()) {
         assert_eq!(program::find_mover(&file(text(platform, "/bin")), architecture).unwrap(), file(mover));
     }
-    assert_runs_standalone(directory.path(), &format!("kubectl-stateful-mover-linux-{arch}"));
+    let mover = file(&format!("kubectl-stateful-mover-linux-{ARCHITECTURE}"));
+    assert_eq!(run(mover.to_str().unwrap(), &["--version"]), MOVER_VERSION);
     let same = |name: &str, actual: &Path| {
         assert_eq!(std::fs::read(file(name)).unwrap(), std::fs::read(actual).unwrap(), "{name}");
     };

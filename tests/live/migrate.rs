@@ -26,11 +26,7 @@ pub(crate) fn require_mover() {
     let there = found
         .map(|one| one.file_name().to_string_lossy().into_owned())
         .any(|name| name.starts_with("kubectl-stateful-mover-linux-"));
-    assert!(
-        there,
-        "no mover beside the plugin in {}: scripts/mover builds it, `make test` puts it there",
-        directory.display()
-    );
+    assert!(there, "no mover beside the plugin in {}: `PROFILE=dev scripts/mover` builds it", directory.display());
 }
 
 pub(crate) fn node_of(report: &Value, pod: &str) -> String {

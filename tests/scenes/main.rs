@@ -4,7 +4,7 @@
 //! journal. It does not prove that these responses are realistic: `tests/live` does. `controllers.rs` lists the supported behaviour of
 //! Kubernetes; a request that is not supported fails the test.
 //!
-//! ```ignore
+//! ```text
 //! let scene = Scene::new("mq", "rabbitmq:4.1.3", 4);                  // a StatefulSet with 4 ready pods
 //! scene.exec(|_cluster, call| match call.args()[..] {                // commands in its containers
 //!     ["rabbitmq"] => prints(sections([("status", STATUS), ("node", "rabbit@mq-0.mq")])),

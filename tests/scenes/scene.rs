@@ -178,8 +178,10 @@ impl Scene {
         let bin = self.home.path("bin");
         if !bin.exists() {
             std::fs::create_dir(&bin).unwrap();
-            symlink(require_program("kubectl"), bin.join("kubectl")).unwrap();
             symlink(&self.program, bin.join("kubectl-stateful")).unwrap();
+        }
+        if line.contains("kubectl ") && !bin.join("kubectl").exists() {
+            symlink(require_program("kubectl"), bin.join("kubectl")).unwrap();
         }
         let mut shell = self.home.command("sh");
         shell.args(["-c", line]);

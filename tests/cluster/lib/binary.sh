@@ -1,60 +1,81 @@
 # shellcheck shell=bash
-# The servers, built from their pinned Go modules into a cache that every clone shares. A module is built when it is first needed, and
-# again only when its own files change:
-#   core     Kubernetes, etcd and CoreDNS
-#   storage  the provisioner of local volumes; the CSI driver for tests, with the sidecars and the snapshot controller of the Kubernetes project
-#   kwok     fake nodes
-# All of them require the same versions of what they share, so Go compiles that once. `go get` of a newer version in one module belongs
-# into the others, too.
-MODULES=(core storage kwok)
+# The servers, in a cache that every clone shares. Each group is built when it is first needed, and again only when its files change:
+#   core        Kubernetes, etcd and CoreDNS
+#   local-path  the provisioner of local volumes
+#   storage     the CSI driver for tests, with the sidecars and the snapshot controller of the Kubernetes project
+#   kwok        fake nodes
+# Their Go modules require the same versions of what they share, so Go compiles that once. `go get` of a newer version in one module
+# belongs into the others, too.
+SERVERS=(core local-path storage kwok)
 
-KUBERNETES=$(grep -om 1 'k8s.io/kubernetes v[0-9.]*' "$HERE/modules/core/go.mod" | cut -d ' ' -f 2)
-GO_LDFLAGS="-s -w -X k8s.io/component-base/version.gitVersion=$KUBERNETES"
+# The newest Kubernetes is compiled. All others come from conda-forge: seconds instead of minutes.
+KUBERNETES_OLDEST=1.29.4
+KUBERNETES_DEFAULT=1.34.3
+KUBERNETES_NEWEST=$(sed -n 's|^\tk8s.io/kubernetes v\([0-9.]*\).*|\1|p' "$HERE/modules/core/go.mod")
+GO_LDFLAGS="-s -w -X k8s.io/component-base/version.gitVersion=v$KUBERNETES_NEWEST"
 
-bin_dir() { # MODULE
-  echo "$CACHE/$1-$({ find "$HERE/modules/$1" -type f -print0 | LC_ALL=C sort -z | xargs -0 cat && echo "$GO_LDFLAGS"; } | sha256sum | cut -c 1-16)"
+# Sets KUBERNETES and BIN. A cluster keeps the version with which it was created.
+kubernetes_set() {
+  local kept=''
+  if [ -f "$STATE/kubernetes" ]; then kept=$(<"$STATE/kubernetes"); fi
+  case ${KUBECTL_STATEFUL_KUBERNETES-} in
+  '') if command -v micromamba >/dev/null; then KUBERNETES=$KUBERNETES_DEFAULT; else KUBERNETES=$KUBERNETES_NEWEST; fi ;;
+  oldest) KUBERNETES=$KUBERNETES_OLDEST ;;
+  newest) KUBERNETES=$KUBERNETES_NEWEST ;;
+  1.*.*) KUBERNETES=$KUBECTL_STATEFUL_KUBERNETES ;;
+  *) die "KUBECTL_STATEFUL_KUBERNETES is '$KUBECTL_STATEFUL_KUBERNETES'; use oldest, newest, or a version of conda-forge such as $KUBERNETES_DEFAULT" ;;
+  esac
+  KUBERNETES=${kept:-$KUBERNETES}
+  BIN=$(bin_dir core)
 }
-BIN=$(bin_dir core)
+kubernetes_at_least() { local minor=${KUBERNETES#1.} && ((${minor%.*} >= ${1#1.})); } # 1.MINOR
+is_fetched() { [ "$1" = core ] && [ "$KUBERNETES" != "$KUBERNETES_NEWEST" ]; } # SERVERS
 
-build_modules() { # MODULE...
-  local module
-  for module; do [ -d "$(bin_dir "$module")" ] || locked binaries build_module "$module"; done
+module_dir() { echo "$HERE/modules/${1/local-path/storage}"; } # SERVERS
+bin_dir() { # SERVERS
+  if is_fetched "$1"; then
+    echo "$CACHE/core-$KUBERNETES"
+  else
+    echo "$CACHE/$1-$({ find "$(module_dir "$1")" -type f -print0 | LC_ALL=C sort -z | xargs -0 cat && echo "$GO_LDFLAGS"; } | sha256sum | cut -c 1-16)"
+  fi
+}
+
+build_servers() { # SERVERS...
+  local servers
+  for servers; do [ -d "$(bin_dir "$servers")" ] || locked binaries build_alone "$servers"; done
 }
 
 # Built aside and renamed: an interrupted build leaves nothing that looks finished, and Go's own cache has what was compiled.
-build_module() { # MODULE
+build_alone() { # SERVERS
   local started=$SECONDS dir
   dir=$(bin_dir "$1")
   [ ! -d "$dir" ] || return 0
   rm -rf "$dir.partial"
   mkdir -p "$dir.partial"
-  if [ -f "$HERE/modules/$1/conda-forge" ] && command -v micromamba >/dev/null; then
-    fetch_programs "$1" "$dir.partial"
-  else
-    compile_programs "$1" "$dir.partial"
-  fi
+  if is_fetched "$1"; then fetch_core "$dir.partial"; else compile_programs "$1" "$dir.partial"; fi
   mv -T "$dir.partial" "$dir"
   say "built $1 in $((SECONDS - started))s: $dir"
 }
 
-# conda-forge has the programs of `core`, though not their latest versions: seconds instead of minutes.
-fetch_programs() { # MODULE DIR
-  say "fetching $1 from conda-forge"
-  micromamba create -y -q -p "$2/conda" -c conda-forge --override-channels --file "$HERE/modules/$1/conda-forge"
-  mv "$2"/conda/bin/* "$2"
-  rm -rf "$2/conda"
+fetch_core() { # DIR
+  command -v micromamba >/dev/null || die "Kubernetes $KUBERNETES comes from conda-forge: install micromamba, or set KUBECTL_STATEFUL_KUBERNETES=newest"
+  say "fetching Kubernetes $KUBERNETES from conda-forge"
+  micromamba create -y -q -p "$1/conda" -c conda-forge --override-channels kubernetes-{server,node,client}="$KUBERNETES" etcd=3.4.16 coredns=1.8.4
+  mv "$1"/conda/bin/* "$1"
+  rm -rf "$1/conda"
 }
 
-compile_programs() { # MODULE DIR
-  local go expected='5 minutes' flags=-dwarf=false
+compile_programs() { # SERVERS DIR
+  local go expected='a few minutes' flags=-dwarf=false programs=tool
   go=$(go_command)
   [ "$1" != core ] || expected='10 minutes'
+  [ "$1" != local-path ] || programs=./local-path
   # The storage programs are mostly idle, and compile faster without optimization. But if `core` is compiled, they reuse its packages.
-  if [ "$1" = storage ] && command -v micromamba >/dev/null; then flags+=' -N -l'; fi
-  say "building $1: about $expected on 2 cores the first time, seconds when Go has compiled it before"
+  if [[ $(module_dir "$1") == */storage ]] && is_fetched core; then flags+=' -N -l'; fi
+  say "building $1: $expected on 2 cores the first time, seconds when Go has compiled it before"
   # The compiler is many short processes: without garbage collection they take a seventh less time, where memory allows.
-  (cd "$HERE/modules/$1" && GOWORK=off CGO_ENABLED=0 GOGC=off GOMEMLIMIT=1GiB GOFLAGS='-mod=readonly -buildvcs=false' \
-    "$go" build -v -gcflags="all=$flags" -ldflags="$GO_LDFLAGS" -o "$2/" tool 2>&1) | build_progress
+  (cd "$(module_dir "$1")" && GOWORK=off CGO_ENABLED=0 GOGC=off GOMEMLIMIT=1GiB GOFLAGS='-mod=readonly -buildvcs=false' \
+    "$go" build -v -gcflags="all=$flags" -ldflags="$GO_LDFLAGS" -o "$2/" "$programs" 2>&1) | build_progress
   [ "$1" != core ] || mv "$2/server" "$2/etcd" # Go names a program after the last part of its path
 }
 

@@ -34,7 +34,7 @@ build_images() { # NAME:TAG...
   done
 }
 image_build_verb() {
-  if [ "$1" = all ]; then build_images "${IMAGES_ALL[@]}"; else build_images "$1"; fi
+  if [ "$1" = all ]; then build_images "${IMAGES_ALL[@]}"; else build_images "$@"; fi
 }
 
 image_load() { # NAME:TAG

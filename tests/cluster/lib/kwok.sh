@@ -4,7 +4,7 @@
 kwok_nodes() { # COUNT
   local have want more less
   running || die "$NAME is down"
-  build_modules kwok
+  build_servers kwok
   service control-plane/kwok "$(bin_dir kwok)/kwok" --config "$HERE/kwok.yaml" --kubeconfig "$(kubeconfig_path)" \
     --manage-nodes-with-annotation-selector=kwok.x-k8s.io/node=fake --cidr=198.18.0.0/15 --server-address="$LOOPBACK:10247" \
     --node-lease-duration-seconds=40

@@ -21,6 +21,7 @@ name_set() {
   STATE=$CLUSTERS/$NAME
   GROUPS_DIR=$GROUPS_ROOT/$NAME
   if [ -f "$STATE/index" ]; then addresses_set "$(<"$STATE/index")"; fi
+  kubernetes_set
 }
 
 # Each cluster has its own 10.X.0.0/16 and loopback address 127.X.0.1, so all clusters can use the same ports:
@@ -50,6 +51,7 @@ state_create() {
     mkdir -p "$STATE"
     locked .index index_take
     addresses_set "$(<"$STATE/index")"
+    echo "$KUBERNETES" >"$STATE/kubernetes"
   fi
 }
 index_take() {

@@ -8,6 +8,7 @@ network_storage_wanted() { [ -d "$(network_storage)" ]; }
 # Nodes see the directory only if it was there when they started.
 network_storage_create() {
   network_storage_wanted || ! running || die "$NAME runs without network storage: run 'cluster --name $NAME down' first"
+  build_servers storage
   mkdir -p "$(network_storage)"
   cp --remove-destination "$(bin_dir storage)/network-storage" "$(network_storage)/driver"
 }

@@ -145,12 +145,17 @@ evictionHard: {}
 # Shorter than any cluster in production has them, so that tests wait less: for a dead node to be noticed, for a container to be
 # restarted, for a volume to be measured, for a file system to be expanded.
 nodeLeaseDurationSeconds: 12
-featureGates: {KubeletCrashLoopBackOffMax: true} # on by default since Kubernetes 1.35
-crashLoopBackOff: {maxContainerRestartPeriod: 1s}
 volumeStatsAggPeriod: 10s
 syncFrequency: 15s
 imageGCHighThresholdPercent: 100
 Y
+  # An older kubelet refuses the feature gate, and waits 10 s and more before it restarts a container again.
+  if kubernetes_at_least 1.32; then
+    cat >>"$dir/kubelet.yaml" <<Y
+featureGates: {KubeletCrashLoopBackOffMax: true} # on by default since Kubernetes 1.35
+crashLoopBackOff: {maxContainerRestartPeriod: 1s}
+Y
+  fi
   cat >"$dir/proxy.yaml" <<Y
 apiVersion: kubeproxy.config.k8s.io/v1alpha1
 kind: KubeProxyConfiguration

@@ -3,5 +3,5 @@
 
 storage_start() {
   kubectl apply -f "$HERE/storage.yaml" >/dev/null
-  service control-plane/local-path "$(bin_dir storage)/local-path" --kubeconfig "$(kubeconfig_path)" --state "$STATE" --groups "$GROUPS_DIR"
+  service control-plane/local-path "$(bin_dir local-path)/local-path" --kubeconfig "$(kubeconfig_path)" --state "$STATE" --groups "$GROUPS_DIR"
 }

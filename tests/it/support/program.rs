@@ -150,7 +150,5 @@ users:
 pub(crate) fn require_program(name: &str) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path).map(|directory| directory.join(name)).find(|file| file.is_file());
-    found.unwrap_or_else(|| {
-        panic!("{name} is not installed: this test requires it (`make packages`; kubectl also: `tests/cluster/cluster build`)")
-    })
+    found.unwrap_or_else(|| panic!("{name} is not installed; a test that uses it has `#[ignore = \"needs {name}\"]`"))
 }

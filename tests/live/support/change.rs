@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use super::{CommandResult, Namespace, WAIT_TIMEOUT, command, eventually, print_screen, run, truncate};
+use super::{CommandResult, Namespace, WAIT_TIMEOUT, command, eventually, log, print_screen, run, spawn, truncate};
 
 /// A running command, and its output so far.
 pub(crate) struct Running {
@@ -39,7 +39,7 @@ impl Running {
     }
 
     fn spawn(command: &mut Command) -> Self {
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("kubectl");
+        let mut child = spawn(command.stdout(Stdio::piped()).stderr(Stdio::piped()));
         let output = Arc::<Mutex<String>>::default();
         let (stdout, stderr) = (child.stdout.take().expect("stdout"), child.stderr.take().expect("stderr"));
         let listeners = vec![listen(stdout, &output), listen(stderr, &output)];
@@ -125,6 +125,7 @@ impl Drop for Running {
         // It may have ended already.
         let _ = self.child.kill();
         let _ = self.child.wait();
+        log(self.child.id(), &self.output());
     }
 }
 

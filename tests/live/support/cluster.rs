@@ -3,7 +3,6 @@
 use std::cell::LazyCell;
 use std::fs::File;
 use std::path::Path;
-use std::time::Instant;
 
 use super::api::until_field;
 use super::{READY, field, run};
@@ -204,17 +203,15 @@ pub(crate) fn enable_snapshots() {
 /// Waits until no other test uses the cluster, and keeps it until the thread of this test ends.
 pub(super) fn lock() {
     thread_local!(static LOCK: LazyCell<File> = LazyCell::new(|| {
-        let start = Instant::now();
         let file = File::create(format!("{}/{}.lock", env!("CARGO_TARGET_TMPDIR"), name())).expect("a lock file");
         file.lock().expect("the lock of the cluster");
-        println!("waited {} s for the cluster", start.elapsed().as_secs());
         sweep();
         file
     }));
     LOCK.with(|lock| _ = LazyCell::force(lock));
 }
 
-/// Deletes the objects of killed runs, and repairs their nodes.
+/// Deletes the objects of killed and failed runs, and repairs their nodes.
 fn sweep() {
     let query = format!(
         "jsonpath={{range .items[*]}}{{.kind}}/{{.metadata.name}} {{.metadata.labels.{RUN_LABEL}}}{{\"\\n\"}}{{end}}"

@@ -8,8 +8,8 @@ use std::process::Stdio;
 use serde_json::Value;
 
 use super::{
-    BackgroundLoops, CommandResult, Namespace, codes, command, eventually, find_split_brain, proves, rows, run,
-    workload,
+    BackgroundLoops, CommandResult, Namespace, codes, command, eventually, find_split_brain, log, proves, rows, run,
+    spawn, workload,
 };
 use crate::failover::{freeze, thaw};
 
@@ -143,8 +143,9 @@ impl Database {
         eventually("a run that starts", || {
             let mut plugin = command("kubectl-stateful");
             plugin.args(self.expand(line).split(' ')).args(["--yes", "-n", &self.namespace.name]);
-            let mut child = plugin.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("the plugin");
-            let mut lines = BufReader::new(child.stderr.take().expect("stderr")).lines().map_while(Result::ok);
+            let mut child = spawn(plugin.stdout(Stdio::null()).stderr(Stdio::piped()));
+            let (pid, stderr) = (child.id(), BufReader::new(child.stderr.take().expect("stderr")));
+            let mut lines = stderr.lines().map_while(Result::ok).inspect(|line| log(pid, line));
             let mut before = Vec::new();
             let is_progress = |line: &str| line.starts_with(|first: char| first.is_ascii_digit());
             let mut recorded = lines.by_ref().inspect(|line| before.push(line.clone()));

@@ -1,7 +1,6 @@
 //! The program, connected through a proxy that injects faults.
 
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 
 use super::{CommandResult, Fault, KubectlProxy, Namespace, Proxy, command};
 
@@ -24,17 +23,10 @@ impl<'n> FaultyClient<'n> {
     /// Runs the program with a fault.
     pub(crate) fn call(&self, words: &[&str], fault: Option<(u32, Fault)>) -> CommandResult {
         self.proxy.set_fault(fault);
-        let child = command(env!("CARGO_BIN_EXE_kubectl-stateful"))
-            .args(words)
-            .args(["-n", &self.namespace.name])
-            .env("KUBECONFIG", self.directory.join("kubeconfig"))
-            .env("XDG_STATE_HOME", &self.directory)
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("the program");
-        self.proxy.set_client(child.id());
-        CommandResult::of(&child.wait_with_output().expect("the program"))
+        let mut program = command(env!("CARGO_BIN_EXE_kubectl-stateful"));
+        program.args(words).args(["-n", &self.namespace.name]);
+        program.env("KUBECONFIG", self.directory.join("kubeconfig")).env("XDG_STATE_HOME", &self.directory);
+        CommandResult::of(&mut program, |child| self.proxy.set_client(child.id()))
     }
 
     /// Resumes or undoes an interrupted run. If one of them is not possible, tries the other.

@@ -16,7 +16,7 @@ mod volume_watch;
 
 use std::io::Write as _;
 use std::path::PathBuf;
-use std::process::{Command, Output, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::{LazyLock, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -56,7 +56,7 @@ pub(crate) const READY: &str = "{.status.conditions[?@.type=='Ready'].status}";
 /// Maximum characters of output in a failure message.
 const MAX_OUTPUT_CHARS: usize = 2000;
 
-/// A namespace that is deleted at the end, even after a failed test.
+/// A namespace that is deleted at the end. A failed test leaves it to be examined, until the next one starts.
 pub(crate) struct Namespace {
     pub(crate) name: String,
     /// The kubeconfig of the program, if it does not run as the administrator.
@@ -72,12 +72,19 @@ pub(crate) struct CommandResult {
 }
 
 impl CommandResult {
-    pub(crate) fn of(output: &Output) -> Self {
-        Self {
+    /// Runs a command to its end. `started` can write to its input.
+    pub(crate) fn of(command: &mut Command, started: impl FnOnce(&mut Child)) -> Self {
+        let mut child = spawn(command.stdout(Stdio::piped()).stderr(Stdio::piped()));
+        started(&mut child);
+        let pid = child.id();
+        let output = child.wait_with_output().expect("a child");
+        let result = Self {
             code: output.status.code().unwrap_or(-1),
             stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
             stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
-        }
+        };
+        log(pid, &format!("exit code {}\n{}", result.code, result.combined()));
+        result
     }
 
     /// Fails the test unless the command succeeded.
@@ -128,8 +135,25 @@ pub(crate) fn command(program: &str) -> Command {
 
 /// Runs a command and waits for its end.
 pub(crate) fn run(program: &str, arguments: &[&str]) -> CommandResult {
-    let output = command(program).args(arguments).output();
-    CommandResult::of(&output.unwrap_or_else(|error| panic!("{program}: {error}")))
+    CommandResult::of(command(program).args(arguments), |_| ())
+}
+
+/// Starts a command, and logs it.
+fn spawn(command: &mut Command) -> Child {
+    let words = [command.get_program()].into_iter().chain(command.get_args());
+    let line = shell_words::join(words.map(|word| word.to_string_lossy()));
+    let child = command.spawn().unwrap_or_else(|error| panic!("{line}: {error}"));
+    log(child.id(), &format!("$ {line}"));
+    child
+}
+
+/// Appends a command or its output to the file `LIVE_COMMAND_LOG`, which `tests/live/run` keeps if the test fails.
+fn log(pid: u32, text: &str) {
+    if let Some(path) = std::env::var_os("LIVE_COMMAND_LOG") {
+        let mut file = std::fs::File::options().create(true).append(true).open(path).expect("a log");
+        let entry = format!("{:.3} [{pid}] {}\n", jiff::Timestamp::now(), text.trim_end());
+        file.write_all(entry.as_bytes()).expect("a log");
+    }
 }
 
 /// Repeats `check` until it succeeds, and fails with its last error after the timeout. A report takes 0.4 s of CPU time, so the pause grows with
@@ -177,15 +201,10 @@ impl Namespace {
     /// Applies a manifest.
     #[track_caller]
     pub(crate) fn apply(&self, manifest: &str) {
-        let mut child = command("kubectl")
-            .args(["-n", &self.name, "apply", "-f", "-"])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("kubectl");
-        child.stdin.take().expect("stdin").write_all(manifest.as_bytes()).expect("write");
-        CommandResult::of(&child.wait_with_output().expect("kubectl")).ok();
+        let write =
+            |child: &mut Child| child.stdin.take().expect("stdin").write_all(manifest.as_bytes()).expect("write");
+        CommandResult::of(command("kubectl").args(["-n", &self.name, "apply", "-f", "-"]).stdin(Stdio::piped()), write)
+            .ok();
     }
 
     /// Applies a workload, and waits until this number of members is ready. A report would need the CPU to probe them, while they need it to start.
@@ -229,9 +248,7 @@ impl Namespace {
 
     /// Runs the program. kubectl would take more CPU time to start than the plugin takes to run; [`Running`] uses it.
     pub(crate) fn stateful(&self, arguments: &[&str]) -> CommandResult {
-        CommandResult::of(
-            &self.program("kubectl-stateful").args(arguments).args(["-n", &self.name]).output().expect("the program"),
-        )
+        CommandResult::of(self.program("kubectl-stateful").args(arguments).args(["-n", &self.name]), |_| ())
     }
 
     /// Returns the report for the database of a StatefulSet.
@@ -319,6 +336,9 @@ fn database_report(list: &Value) -> Value {
 
 impl Drop for Namespace {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            return;
+        }
         // Servers and clients would otherwise use CPU time during their whole grace period.
         self.kubectl(&["delete", "statefulsets,pods", "--all", "--grace-period=1", "--wait=false"]);
         // The PVs are deleted with their PVCs; no test needs to wait for that.

@@ -10,10 +10,18 @@ use kubectl_stateful_mover::event::{ChangeRule, FaultKind};
 use kubectl_stateful_mover::request::{Extent, WRITE_SECONDS};
 
 use crate::support::compare::{allocated, assert_equal};
+use crate::support::disk::Disk;
 use crate::support::pair::Pair;
 use crate::support::random::Random;
 
 const BLOCK: u64 = 128 * 1024;
+
+/// A pair whose source is on a file system on whose file times and holes the mover relies.
+fn on_ext4() -> (Disk, Pair) {
+    let (disk, mut pair) = (Disk::new(32, &["-b", "4096", "-I", "256"]), Pair::new());
+    pair.source = disk.path();
+    (disk, pair)
+}
 
 fn write(path: &Path, at: u64, bytes: &[u8]) {
     OpenOptions::new().write(true).open(path).unwrap().write_all_at(bytes, at).unwrap();
@@ -27,8 +35,9 @@ fn write_secretly(path: &Path, at: u64, bytes: &[u8]) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_later_pass_reads_only_changed_files_and_sends_only_changed_blocks() {
-    let pair = Pair::new();
+    let (_disk, pair) = on_ext4();
     let mut random = Random::new(1);
     for name in ["a", "b", "c"] {
         fs::write(pair.source.join(name), random.bytes(2_000_000)).unwrap();
@@ -37,10 +46,6 @@ fn a_later_pass_reads_only_changed_files_and_sends_only_changed_blocks() {
     std::thread::sleep(Duration::from_millis(3_100));
     let first = pair.live().unwrap();
     assert_eq!((first.files_read, first.bytes_read, first.bytes_sent), (3, 6_000_000, 6_000_000));
-    if first.rule == ChangeRule::Content {
-        eprintln!("skipped: the file system below {} has no reliable file times", pair.source.display());
-        return;
-    }
     let second = pair.live().unwrap();
     assert_eq!((second.files_read, second.bytes_read, second.bytes_sent), (0, 0, 0));
     write(&pair.source.join("b"), 3 * BLOCK + 5, b"changed");
@@ -206,13 +211,13 @@ fn holes_stay_holes_and_written_zeros_stay_allocated() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn holes_take_no_space_in_the_index() {
-    let pair = Pair::new();
+    let (_disk, pair) = on_ext4();
     File::create(pair.source.join("sparse")).unwrap().set_len(64 << 30).unwrap();
-    if pair.live().unwrap().rule == ChangeRule::Times {
-        // A hash for each block would take 8 MiB.
-        assert!(fs::metadata(&pair.index).unwrap().len() < 10_000);
-    }
+    pair.live().unwrap();
+    // A hash for each block would take 8 MiB.
+    assert!(fs::metadata(&pair.index).unwrap().len() < 10_000);
 }
 
 #[test]

@@ -1,13 +1,14 @@
-//! Full disks, files of other users, mount points. These tests need root and are skipped without it.
+//! Full disks, files of other users, mount points.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use kubectl_stateful_mover::event::{Event, FaultKind};
 
 use crate::support::compare::{allocated, assert_equal};
+use crate::support::disk::{Disk, run};
 use crate::support::pair::{Pair, User};
 use crate::support::random::Random;
 use crate::support::tree::Tree;
@@ -15,60 +16,9 @@ use crate::support::tree::Tree;
 /// User ID of `nobody` on most systems.
 const NOBODY: u32 = 65_534;
 
-fn is_root(test: &str) -> bool {
-    let is_root = rustix::process::geteuid().is_root();
-    if !is_root {
-        eprintln!("skipped: {test} needs root");
-    }
-    is_root
-}
-
-fn run(program: &str, arguments: &[&str]) {
-    let output = Command::new(program).args(arguments).output().unwrap();
-    assert!(output.status.success(), "{program} {arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-}
-
-/// A file system in an image file, unmounted when the value is dropped.
-struct Disk {
-    place: tempfile::TempDir,
-}
-
-impl Disk {
-    fn new(megabytes: u64, options: &[&str]) -> Self {
-        let place = tempfile::TempDir::new().unwrap();
-        let (image, mounted) = (place.path().join("image"), place.path().join("mounted"));
-        fs::File::create(&image).unwrap().set_len(megabytes << 20).unwrap();
-        fs::create_dir(&mounted).unwrap();
-        let image = image.to_str().unwrap();
-        run("mkfs.ext4", &[&["-q", "-F", "-m", "0"], options, &[image]].concat());
-        run("mount", &["-o", "loop", image, mounted.to_str().unwrap()]);
-        Self { place }
-    }
-
-    /// A file system whose file times and holes the mover does not rely on.
-    fn in_memory() -> Self {
-        let disk = Self { place: tempfile::TempDir::new().unwrap() };
-        run("mount", &["--mkdir", "-t", "tmpfs", "tmpfs", disk.path().to_str().unwrap()]);
-        disk
-    }
-
-    fn path(&self) -> PathBuf {
-        self.place.path().join("mounted")
-    }
-}
-
-impl Drop for Disk {
-    fn drop(&mut self) {
-        // A process that another test is starting has a copy of all open files for a moment.
-        run("umount", &["--lazy", self.path().to_str().unwrap()]);
-    }
-}
-
 #[test]
+#[ignore = "needs root"]
 fn a_target_that_is_too_small_is_refused_before_any_write() {
-    if !is_root("a target that is too small") {
-        return;
-    }
     let disk = Disk::new(16, &[]);
     let mut pair = Pair::new();
     pair.target = disk.path();
@@ -89,10 +39,8 @@ fn a_target_that_is_too_small_is_refused_before_any_write() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_disk_that_fills_up_fails_the_copy_and_it_continues_with_free_space() {
-    if !is_root("a disk that fills up") {
-        return;
-    }
     let disk = Disk::new(64, &[]);
     let mut pair = Pair::new();
     pair.target = disk.path().join("volume");
@@ -119,10 +67,8 @@ fn a_disk_that_fills_up_fails_the_copy_and_it_continues_with_free_space() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn another_file_system_inside_the_volume_is_refused() {
-    if !is_root("a mount point") {
-        return;
-    }
     let pair = Pair::new();
     let inner = pair.source.join("inner");
     fs::create_dir(&inner).unwrap();
@@ -152,10 +98,8 @@ fn give(path: &Path) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn without_root_files_of_one_owner_are_copied_whatever_their_modes() {
-    if !is_root("another user") {
-        return;
-    }
     let mut pair = Pair::new();
     unprivileged(&mut pair);
     fs::create_dir(pair.source.join("closed")).unwrap();
@@ -174,10 +118,8 @@ fn without_root_files_of_one_owner_are_copied_whatever_their_modes() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn without_root_the_root_directory_of_a_volume_may_belong_to_root() {
-    if !is_root("a volume of root's") {
-        return;
-    }
     let mut pair = Pair::new();
     unprivileged(&mut pair);
     let volumes = [pair.source.clone(), pair.target.clone()];
@@ -206,10 +148,8 @@ fn without_root_the_root_directory_of_a_volume_may_belong_to_root() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_file_that_cannot_be_read_or_given_away_fails_the_pass() {
-    if !is_root("a file of another user") {
-        return;
-    }
     let mut pair = Pair::new();
     unprivileged(&mut pair);
     fs::write(pair.source.join("of-root"), b"secret").unwrap();
@@ -229,10 +169,8 @@ fn a_file_that_cannot_be_read_or_given_away_fails_the_pass() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_target_that_cannot_store_the_times_is_found_before_the_final_pass() {
-    if !is_root("a target with small inodes") {
-        return;
-    }
     let disk = Disk::new(16, &["-I", "128"]);
     let mut pair = Pair::new();
     pair.target = disk.path();
@@ -244,10 +182,8 @@ fn a_target_that_cannot_store_the_times_is_found_before_the_final_pass() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn holes_are_found_by_reading_on_other_file_systems() {
-    if !is_root("tmpfs") {
-        return;
-    }
     let disk = Disk::in_memory();
     let mut pair = Pair::new();
     pair.source = disk.path();
@@ -259,10 +195,8 @@ fn holes_are_found_by_reading_on_other_file_systems() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_failing_source_disk_is_reported_as_unreadable() {
-    if !is_root("a failing disk") {
-        return;
-    }
     let disk = Disk::new(64, &["-O", "^has_journal"]);
     let mut pair = Pair::new();
     pair.source = disk.path();
@@ -278,10 +212,8 @@ fn a_failing_source_disk_is_reported_as_unreadable() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_large_random_tree_is_copied_between_two_disks() {
-    if !is_root("two disks") {
-        return;
-    }
     let (from, to) = (Disk::new(256, &[]), Disk::new(256, &[]));
     let mut pair = Pair::new();
     (pair.source, pair.target) = (from.path(), to.path());

@@ -8,7 +8,6 @@ tool (
 	github.com/kubernetes-csi/external-resizer/v2/cmd/csi-resizer
 	github.com/kubernetes-csi/external-snapshotter/v8/cmd/csi-snapshotter
 	github.com/kubernetes-csi/external-snapshotter/v8/cmd/snapshot-controller
-	kubectl-stateful.test/storage/local-path
 	kubectl-stateful.test/storage/network-storage
 )
 

@@ -1,0 +1,50 @@
+name: suite
+
+on:
+  workflow_call:
+    inputs:
+      target:
+        description: test or test-all
+        type: string
+        default: test
+      kubernetes:
+        description: oldest, newest, or empty for the default of the test cluster
+        type: string
+        default: ""
+
+permissions:
+  contents: read
+
+jobs:
+  run:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    # The tests build their images from Debian packages, and start clusters in network namespaces.
+    container:
+      image: rust:1-bookworm
+      options: --privileged --cgroupns=host --volume /var/tmp
+    env:
+      TARGET: ${{ inputs.target }}
+      KUBECTL_STATEFUL_KUBERNETES: ${{ inputs.kubernetes }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/cache@v4
+        with:
+          path: ~/.cache/kubectl-stateful
+          key: ${{ inputs.target }}-${{ inputs.kubernetes }}-${{ hashFiles('Cargo.lock', 'tests/cluster/**') }}
+          restore-keys: ${{ inputs.target }}-${{ inputs.kubernetes }}-
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: rustup component add rustfmt clippy
+      - run: .ci/run "$TARGET"
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: live-failures-${{ inputs.target }}-${{ inputs.kubernetes }}
+          path: ~/.cache/kubectl-stateful/cargo/live-failures
+          include-hidden-files: true
