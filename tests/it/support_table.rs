@@ -40,10 +40,18 @@ fn rows(text: &str) -> Vec<(&str, Vec<&str>)> {
     table(text).into_iter().skip(2).map(row).collect()
 }
 
+/// Whether a cell links to a live test, of either depth.
+fn is_live(cell: &str) -> bool {
+    cell.starts_with("[core") || cell.starts_with("[live")
+}
+
 /// Returns the error in a cell, if there is one.
 fn cell_error(text: &str, engine: &str, cell: &str) -> Option<String> {
-    if let Some(rest) = cell.strip_prefix("[live") {
-        let module = rest.trim_end_matches(']').rsplit_once("][").map(|(_, module)| module)?;
+    if is_live(cell) {
+        let module = cell.trim_end_matches(']').rsplit('[').next().unwrap();
+        if cell.starts_with("[core") && !read("tests/live/core").contains(&format!("\n{module}::")) {
+            return Some(format!("tests/live/core has no test of {module}"));
+        }
         let file = format!("tests/live/{module}.rs");
         let exists = root().join(&file).exists();
         let runs = read("tests/live/main.rs").contains(&format!("\nmod {module};\n"));
@@ -77,9 +85,18 @@ fn the_table_lists_every_engine_and_every_cell_has_evidence() {
 fn only_engines_with_a_live_scale_down_test_count_as_verified() {
     let text = read("docs/support.md");
     for (engine, cells) in rows(&text) {
-        let has_live_test = cells[SCALE_DOWN].starts_with("[live");
-        assert_eq!(by_name(engine).unwrap().is_verified, has_live_test, "{engine}");
+        assert_eq!(by_name(engine).unwrap().is_verified, is_live(cells[SCALE_DOWN]), "{engine}");
     }
+}
+
+#[test]
+fn the_table_names_the_versions_of_kubernetes_that_the_test_cluster_runs() {
+    let after = |file, start| read(file).split_once(start).unwrap().1.split_whitespace().next().unwrap().to_owned();
+    let [oldest, default] =
+        ["KUBERNETES_OLDEST=", "KUBERNETES_DEFAULT="].map(|name| after("tests/cluster/lib/binary.sh", name));
+    let newest = after("tests/cluster/modules/core/go.mod", "k8s.io/kubernetes v");
+    let rows = format!("| Kubernetes {default} | core and live |\n| Kubernetes {oldest}, {newest} | the core,");
+    assert!(read("docs/support.md").contains(&rows), "{rows}");
 }
 
 #[test]

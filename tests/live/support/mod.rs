@@ -122,7 +122,7 @@ pub(crate) fn proves(what: impl std::fmt::Display) {
 
 /// Prepares a command with this build of the program first on PATH, where kubectl finds plugins.
 pub(crate) fn command(program: &str) -> Command {
-    assert!(std::env::var_os("KUBECONFIG").is_some(), "no cluster: run these tests with `make test`");
+    assert!(std::env::var_os("KUBECONFIG").is_some(), "no cluster: run these tests with `tests/live/run`");
     let plugin = PathBuf::from(env!("CARGO_BIN_EXE_kubectl-stateful"));
     let mut path = vec![plugin.parent().expect("a folder").to_owned()];
     path.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
