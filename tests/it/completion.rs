@@ -305,6 +305,7 @@ fn home_with_plugin(server: &Server) -> Home {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn completion_works_through_kubectl() {
     let server = cluster();
     let home = home_with_plugin(&server);
@@ -338,6 +339,7 @@ printf '%s\n' "${COMPREPLY[@]}"
 "#;
 
 #[test]
+#[ignore = "needs kubectl"]
 fn the_tab_key_works_in_bash() {
     let server = cluster();
     let home = home_with_plugin(&server);
@@ -358,6 +360,7 @@ fn the_tab_key_works_in_bash() {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn the_bash_script_completes_kubectl_stateful() {
     let server = cluster();
     let home = home_with_plugin(&server);

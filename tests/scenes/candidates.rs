@@ -15,6 +15,7 @@ fn dry_run(scene: &Scene, args: &[&str]) -> crate::running::Output {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn an_init_container_that_could_reset_the_role_must_be_declared_harmless() {
     let scene = postgres();
     scene.patch("statefulsets/db", json!({"metadata": {"annotations": null}}));

@@ -20,6 +20,7 @@ fn screen(scene: &Scene, args: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn snapshot_has_the_same_screens_as_the_cluster() {
     let scene = postgres();
     let live = SCREENS.map(|args| screen(&scene, args));
@@ -43,6 +44,7 @@ fn assert_shows_statefulset(scene: &Scene, source: &str, also: &str) {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn output_of_kubectl_is_read_as_json_as_yaml_and_from_a_directory() {
     let scene = postgres();
     for format in ["json", "yaml"] {

@@ -139,6 +139,7 @@ fn scale_down_needs_exactly_the_documented_roles() {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn switchovers_need_exactly_the_documented_role() {
     // Clients are routed to the primary by its name, and by a label.
     let scene = postgres();
@@ -152,6 +153,7 @@ fn switchovers_need_exactly_the_documented_role() {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn rollouts_need_exactly_the_documented_role() {
     let scene = network_volumes();
     crate::restart::change_image(&scene, "q", "busybox:broken", "two");
@@ -162,6 +164,7 @@ fn rollouts_need_exactly_the_documented_role() {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn resizes_and_snapshots_need_exactly_the_documented_roles() {
     let required = |flags: &[&str]| {
         let scene = crate::resize::with_larger_revision();
@@ -198,12 +201,14 @@ fn network_volumes() -> Scene {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn migration_of_network_volumes_needs_exactly_the_documented_role() {
     let required = checked_permissions(&network_volumes(), "kubectl stateful migrate q-2 --allow unknown-role");
     generate_both("migrate", &CHANGE, &required);
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn migration_off_a_node_that_is_down_needs_exactly_the_documented_role() {
     let scene = network_volumes();
     let heartbeat = json!({"renewTime": "2026-01-01T00:00:00.000000Z"});
@@ -220,6 +225,7 @@ fn migration_off_a_node_that_is_down_needs_exactly_the_documented_role() {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn failover_needs_exactly_the_documented_roles() {
     let scene = postgres();
     scene.exec(|_, call| match (call.pod.as_str(), &call.args()[..]) {

@@ -6,6 +6,7 @@ use crate::report::{finding, row, short};
 use crate::scene::Scene;
 
 #[test]
+#[ignore = "needs kubectl"]
 fn restarting_container_is_reported_with_its_exit_code_and_the_command_that_shows_its_log() {
     let scene = Scene::new("q", "busybox:1.37", 1);
     let terminated =

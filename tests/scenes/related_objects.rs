@@ -26,6 +26,7 @@ fn pdb(name: &str, rule: &Value) -> Value {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn missing_pdb_blocking_pdb_and_overlapping_pdbs() {
     let scene = Scene::new("q", "busybox:1.37", 2);
     let report = scene.status("q");
@@ -51,6 +52,7 @@ fn missing_pdb_blocking_pdb_and_overlapping_pdbs() {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn autoscaler_is_critical_if_scaling_down_deletes_pvcs() {
     let scene = Scene::new("q", "busybox:1.37", 1);
     let target = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "q"});

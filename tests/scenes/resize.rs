@@ -260,6 +260,7 @@ fn each_refusal_names_the_way_out() {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn status_suggests_the_resize_for_a_full_volume_and_a_small_template() {
     let scene = expandable("online");
     scene.cluster(|cluster| cluster.used_bytes = 9 << 30);

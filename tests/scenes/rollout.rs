@@ -30,6 +30,7 @@ fn is_complete(report: &Value) -> bool {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn broken_pod_is_replaced_after_the_template_was_corrected() {
     let scene = pending_rollout(&json!({"type": "RollingUpdate"}));
     replace(&scene, "q-1");
@@ -59,6 +60,7 @@ fn broken_pod_is_replaced_after_the_template_was_corrected() {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn forgotten_partition_is_reported_with_the_command_that_continues_the_rollout() {
     let scene = pending_rollout(&json!({"type": "RollingUpdate", "rollingUpdate": {"partition": 1}}));
     replace(&scene, "q-1");

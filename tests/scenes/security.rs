@@ -299,6 +299,7 @@ fn a_slot_name_of_a_compromised_standby_reaches_no_other_member() {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn suggested_commands_have_the_context_and_no_options_from_a_file() {
     let scene = Scene::new("q", "busybox:1.37", 3);
     let context = scene.shell("kubectl config current-context").stdout.trim().to_owned();

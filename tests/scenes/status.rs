@@ -6,6 +6,7 @@ use crate::postgres::postgres;
 use crate::scene::Scene;
 
 #[test]
+#[ignore = "needs kubectl"]
 fn statefulset_is_shown_through_kubectl() {
     let scene = postgres();
     let screen = scene.shell("kubectl stateful status sts/db -n shop").expect_exit(0).stdout;
@@ -20,6 +21,7 @@ fn statefulset_is_shown_through_kubectl() {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn statefulsets_are_listed_by_namespace_by_label_and_in_all_namespaces() {
     let scene = Scene::new("db", "busybox:1.37", 3);
     scene.add_stateful_set("cache", "busybox:1.37", 1);

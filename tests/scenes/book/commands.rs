@@ -76,6 +76,7 @@ fn prepared(name: &str) -> Scene {
 
 /// There is no terminal, so a change ends before its confirmation.
 #[test]
+#[ignore = "needs kubectl"]
 fn every_complete_command_of_the_plugin_runs() {
     let mut scenes = BTreeMap::new();
     let mut lines = command_lines();
@@ -103,6 +104,7 @@ fn every_complete_command_of_the_plugin_runs() {
 
 /// kubectl parses all flags before it prints its help. `tests/release` installs with the real krew.
 #[test]
+#[ignore = "needs kubectl"]
 fn kubectl_accepts_the_flags_of_its_commands() {
     let all: BTreeSet<Vec<String>> = command_lines().iter().map(|line| arguments(line)).collect();
     for words in sample(all).filter(|words| !["stateful", "krew"].contains(&words[0].as_str())) {

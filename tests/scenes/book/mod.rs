@@ -64,6 +64,7 @@ fn assert_current(file: &Path, written: &str, current: &str) {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn every_screen_is_the_output_of_its_command() {
     for (file, text) in pages() {
         assert_current(&file, &text, &with_screens(&text));
@@ -71,6 +72,7 @@ fn every_screen_is_the_output_of_its_command() {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn the_picture_is_the_beginning_of_a_real_screen() {
     const COMMAND: &str = "kubectl stateful status db --from examples/node-down.json";
     let output = scenes::named("examples").terminal(COMMAND).replace('\r', "");
@@ -89,6 +91,7 @@ fn the_readme_has_at_most_180_lines() {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn the_reference_and_the_manual_pages_are_generated_from_the_help() {
     let mut parser = kubectl_stateful::cli::parser().term_width(100);
     parser.build();
