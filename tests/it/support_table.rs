@@ -48,7 +48,7 @@ fn is_live(cell: &str) -> bool {
 /// Returns the error in a cell, if there is one.
 fn cell_error(text: &str, engine: &str, cell: &str) -> Option<String> {
     if is_live(cell) {
-        let module = cell.trim_end_matches(']').rsplit('[').next().unwrap();
+        let module = cell.trim_end_matches(']').rsplit('[').next().unwrap_or_default();
         if cell.starts_with("[core") && !read("tests/live/core").contains(&format!("\n{module}::")) {
             return Some(format!("tests/live/core has no test of {module}"));
         }
