@@ -148,6 +148,7 @@ fn spawn(command: &mut Command) -> Child {
 }
 
 /// Appends a command or its output to the file `LIVE_COMMAND_LOG`, which `tests/live/run` keeps if the test fails.
+#[expect(clippy::disallowed_methods, reason = "the time is compared with the logs of the cluster")]
 fn log(pid: u32, text: &str) {
     if let Some(path) = std::env::var_os("LIVE_COMMAND_LOG") {
         let mut file = std::fs::File::options().create(true).append(true).open(path).expect("a log");
