@@ -41,11 +41,12 @@ impl Command {
 
     /// Whether pods of the database are deleted and created again.
     pub(super) fn replaces_pods(&self) -> bool {
-        match self.words()[..] {
-            ["delete", "pod", ..] => true,
-            ["taint", "nodes", _, taint] => !taint.ends_with('-'),
-            _ => self.starts_rollout(),
-        }
+        matches!(self.words()[..], ["delete", "pod", ..]) || self.marks_out_of_service() || self.starts_rollout()
+    }
+
+    /// Whether it adds a taint to a node. Only the out-of-service taint is ever suggested.
+    pub(super) fn marks_out_of_service(&self) -> bool {
+        matches!(self.words()[..], ["taint", "nodes", _, taint] if !taint.ends_with('-'))
     }
 
     /// Whether the controller then replaces ready pods, regardless of PDBs and quorums.
@@ -67,6 +68,7 @@ impl Command {
             self.words()[..],
             ["delete", "pod" | "volumeattachment", ..]
                 | ["uncordon" | "taint", ..]
+                | ["label", "pv", ..]
                 | ["stateful", "migrate" | "rebuild" | "resize", ..]
         )
     }

@@ -36,6 +36,12 @@ pub(super) fn apply(command: &Command, snapshot: &mut Snapshot) -> Result<(), St
         }
         ["taint", "nodes", name, taint] => change_taint(snapshot, name, taint),
         ["label", "pod", name, ref labels @ .., "--overwrite"] => relabel(snapshot, name, labels),
+        ["label", "pv", name, removal] => {
+            let key = removal.strip_suffix('-').ok_or(UNKNOWN)?;
+            for volume in snapshot.volumes.iter_mut().filter(|volume| volume.meta.name == name) {
+                volume.meta.labels.remove(key);
+            }
+        }
         ["annotate", "scaledobject", name, _] => {
             snapshot.autoscalers.retain(|one| !one.meta.labels.values().any(|value| value == name));
         }

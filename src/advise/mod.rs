@@ -1,7 +1,7 @@
 //! Checks each command that a finding suggests, exactly as it is printed.
 //!
 //! A command of this program is planned (`proposal`). One of kubectl is applied to a copy of the snapshot (`effect`), which is analysed
-//! again. A command that would be refused, or would cause new trouble, is replaced by the reason.
+//! again. A command that would be refused, needs an override, or would cause new trouble, is replaced by the reason.
 
 mod command;
 mod effect;
@@ -10,8 +10,8 @@ mod proposal;
 mod tests;
 
 use crate::analyze::report::Report;
-use crate::analyze::{Criteria, analyze};
-use crate::model::{Code, Finding, FindingRef, Remedy, Severity, Snapshot, Uid};
+use crate::analyze::{Criteria, FORMER_PRIMARY, analyze};
+use crate::model::{Code, Finding, FindingRef, Remedy, RunState, Severity, Snapshot, Uid};
 use command::Command;
 use proposal::Proposal;
 
@@ -41,12 +41,27 @@ const FROM_JOURNAL: [Code; 2] = [Code::UnfinishedRun, Code::RunLeftover];
 /// Checks the commands in the reports of one database.
 pub fn check_commands(snapshot: &Snapshot, criteria: &Criteria, container: Option<&str>, reports: &mut [Report]) {
     let all: Vec<Finding> = reports.iter().flat_map(|report| report.findings.clone()).collect();
+    let runs = snapshot.runs.iter().flatten().filter(|run| reports.iter().any(|one| one.head.uid == run.workload));
+    let has_unfinished_run = runs.map(|run| run.state).any(RunState::blocks_changes);
+    let mut unready = reports.iter().flat_map(|report| &report.rows).flat_map(|row| &row.unready_blockers);
+    let may_start_second_primary = unready.any(|blocker| blocker.code == FORMER_PRIMARY);
     for report in reports {
-        proposal::suggest_switchover(snapshot, criteria, container, report);
+        if !has_unfinished_run {
+            proposal::suggest_switchover(snapshot, criteria, container, report);
+        }
         let Report { head, findings, .. } = report;
         for finding in findings {
-            Checker { snapshot, criteria, container, set: &head.uid, finding: finding.reference(), all: &all }
-                .check(finding);
+            Checker {
+                snapshot,
+                criteria,
+                container,
+                set: &head.uid,
+                finding: finding.reference(),
+                all: &all,
+                has_unfinished_run,
+                may_start_second_primary,
+            }
+            .check(finding);
         }
     }
 }
@@ -57,8 +72,6 @@ enum Verdict {
     Safe,
     /// It would do nothing.
     Needless,
-    /// It is shown as a dry run with these values of `--allow`.
-    NeedsOverride { allowed: Vec<String>, why: String },
     /// It is not shown, for this reason.
     Withheld(String),
 }
@@ -66,15 +79,11 @@ enum Verdict {
 impl Verdict {
     /// The option that is shown for a command with this verdict.
     fn amend(self, action: String, command: String) -> Option<Remedy> {
-        // The rest of the action describes the command without overrides.
+        // The rest of the action describes the command.
         let brief = action.split(';').next().unwrap_or_default();
         let (action, command) = match self {
             Self::Safe => (action, Some(command)),
             Self::Needless => return None,
-            Self::NeedsOverride { allowed, why } => (
-                format!("{brief} (needs --allow, because {why})"),
-                Some(format!("{command} --allow {} --dry-run", allowed.join(","))),
-            ),
             Self::Withheld(why) => (format!("{brief} ({why})"), None),
         };
         Some(Remedy { action, command })
@@ -90,6 +99,10 @@ struct Checker<'a> {
     finding: FindingRef,
     /// The findings of the database.
     all: &'a [Finding],
+    /// Whether a run blocks all other changes by this program.
+    has_unfinished_run: bool,
+    /// Whether a member that is down may be the former primary.
+    may_start_second_primary: bool,
 }
 
 impl Checker<'_> {
@@ -134,6 +147,12 @@ impl Checker<'_> {
         };
         if let Some(risk) = problems().find(loses_data) {
             return Some(format!("not before the data is safe: {}", risk.code.as_str()));
+        }
+        if self.has_unfinished_run && command.is_plugin() && !matches!(command.words()[1], "resume" | "undo") {
+            return Some("not before the unfinished run has ended, or is closed with `undo --abandon`".to_owned());
+        }
+        if self.may_start_second_primary && command.marks_out_of_service() {
+            return Some("not now: the member may be the former primary, and start as a second one".to_owned());
         }
         let comes_first =
             |one: &&Finding| command.starts_rollout() || command.deletes_data() && one.severity == Severity::Critical;

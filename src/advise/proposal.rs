@@ -1,7 +1,5 @@
 //! Plans the commands of this program, so that none is shown that would be refused.
 
-use std::collections::BTreeSet;
-
 use super::command::Command;
 use super::{Checker, Verdict};
 use crate::analyze::Criteria;
@@ -32,6 +30,18 @@ pub(super) enum Proposal {
 }
 
 impl Proposal {
+    fn verb(&self) -> &'static str {
+        match self {
+            Self::Failover => "promote --failover",
+            Self::Repair(_) => "promote",
+            Self::Migrate(_, Strategy::Rebuild) => "rebuild",
+            Self::Migrate(..) => "migrate",
+            Self::Resize(..) => "resize",
+            Self::Finish(_) => "migrate --finish",
+            Self::Rollout(_) | Self::Hold => "rollout",
+        }
+    }
+
     pub(super) fn of(command: &Command) -> Option<Self> {
         Some(match command.words()[1..] {
             ["promote", _, "--failover"] => Self::Failover,
@@ -75,19 +85,18 @@ pub(super) fn suggest_switchover(
 }
 
 impl Checker<'_> {
-    /// Plans a proposal as it is, and if that is refused, with all overrides that the refusal offers.
+    /// Plans a proposal. An override is the user's decision after reading the refusal, so none is suggested.
     pub(super) fn plan(&self, proposal: &Proposal) -> Verdict {
-        let Some(objections) = self.objections(proposal, Vec::new()) else { return Verdict::Needless };
-        let Some(first) = objections.first() else { return Verdict::Safe };
-        let allowed: BTreeSet<String> = objections.iter().filter_map(|one| Some(one.allow?.to_owned())).collect();
-        let allowed = Vec::from_iter(allowed);
-        match self.objections(proposal, allowed.clone()).as_deref() {
-            None => Verdict::Needless,
-            Some([]) => Verdict::NeedsOverride { allowed, why: first.measured.clone() },
-            Some([Objection { measured, hint, .. }, ..]) => {
+        let Some(objections) = self.objections(proposal) else { return Verdict::Needless };
+        match (objections.iter().find(|one| one.allow.is_none()), objections.first()) {
+            (Some(Objection { measured, hint, .. }), _) => {
                 let hint = hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default();
                 Verdict::Withheld(format!("not with this plugin now: {measured}{hint}"))
             }
+            (None, Some(first)) => {
+                Verdict::Withheld(format!("`{}` refuses that without an override: {}", proposal.verb(), first.measured))
+            }
+            (None, None) => Verdict::Safe,
         }
     }
 
@@ -96,7 +105,8 @@ impl Checker<'_> {
     }
 
     /// The reasons against a proposal; `None` if it does not apply to any member.
-    fn objections(&self, proposal: &Proposal, allowed: Vec<String>) -> Option<Vec<Objection>> {
+    fn objections(&self, proposal: &Proposal) -> Option<Vec<Objection>> {
+        let allowed = Vec::new();
         let situation = self.situation(self.set)?;
         let (id, now) = (RunId(String::new()), self.snapshot.taken_at);
         let promoted = |request: &Promote| self.situation(&planner::promoted_set(&situation, request).meta.uid);

@@ -226,6 +226,7 @@ impl<'s, 'a> Subject<'s, 'a> {
         let members = &self.topology.members;
         engine::by_name(self.engine).is_some_and(|engine| engine.promoter.is_some())
             && !self.are_roles_known()
+            && members.iter().all(|member| member.obstacle.is_none())
             && members.iter().any(|member| member.role == Known::Value(Role::Replica))
             && !members.iter().any(super::replication::is_receiving)
     }

@@ -142,5 +142,5 @@ fn pinned_to_nodes(context: &SetContext<'_>) -> Known<bool> {
     if volumes.peek().is_none() && !context.workload.claim_templates.is_empty() {
         return Known::unknown("no ordinal has a volume");
     }
-    Known::Value(volumes.any(node_access::is_pinned_to_one_node))
+    Known::Value(volumes.any(|volume| node_access::pinned_node(context.index, volume).is_some()))
 }

@@ -3,7 +3,7 @@
 use super::Criteria;
 use super::context::DatabaseContext;
 use crate::engine;
-use crate::model::{Known, Member, ProbeOutput, Recognised, Resource, Topology};
+use crate::model::{Known, Member, Obstacle, ProbeOutput, Recognised, Resource, Topology};
 
 pub(super) fn read(database: &DatabaseContext<'_>, criteria: &Criteria) -> (Recognised, Topology) {
     let context = database.first();
@@ -25,6 +25,9 @@ pub(super) fn read(database: &DatabaseContext<'_>, criteria: &Criteria) -> (Reco
             set_unknown_reason(&mut topology.version, &gap.why);
         }
     }
+    for member in &mut topology.members {
+        member.obstacle = obstacle(member, &outputs);
+    }
     if let Some(title) = &topology.title {
         recognised.title.clone_from(title);
     }
@@ -36,11 +39,19 @@ pub(super) fn read(database: &DatabaseContext<'_>, criteria: &Criteria) -> (Reco
     (recognised, topology)
 }
 
+/// The obstacle of the probe that was to report the role. Another probe of the pod may fail without harm.
+fn obstacle(member: &Member, outputs: &[&ProbeOutput]) -> Option<Obstacle> {
+    let why = member.role.why()?;
+    let mut obstacles =
+        outputs.iter().filter(|output| output.pod == member.pod).filter_map(|output| output.obstacle.as_ref());
+    obstacles.find(|obstacle| why.contains(&obstacle.to_string())).cloned()
+}
+
 /// Whether ports are the only evidence of the engine, and no container has its client.
 fn is_other_system(recognised: &Recognised, outputs: &[&ProbeOutput]) -> bool {
     recognised.by.starts_with("port")
         && !outputs.is_empty()
-        && outputs.iter().all(|output| output.answer.is_program_missing())
+        && outputs.iter().all(|output| matches!(output.obstacle, Some(Obstacle::NoProgram { .. })))
 }
 
 fn explain_unknowns(member: &mut Member, why: &str) {

@@ -1,7 +1,7 @@
 //! The nodes that a PV's node affinity allows, and their state.
 
 use super::index::Index;
-use crate::model::{FENCE_TAINT, Node, NodeTerm, RELOCATION_TAINT, Requirement, Resource, Volume};
+use crate::model::{FENCE_TAINT, Node, NodeTerm, RELOCATION_TAINT, Resource, Volume};
 
 /// The label that local volumes select their node by.
 pub(super) const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
@@ -51,28 +51,37 @@ pub(super) fn blocking_run(node: &Node) -> Option<String> {
     })
 }
 
-/// Whether the node affinity names exactly one node.
-pub(super) fn is_pinned_to_one_node(volume: &Volume) -> bool {
-    let names_one = |requirement: &Requirement| {
-        requirement.operator == "In"
-            && requirement.values.len() == 1
-            && matches!(requirement.key.as_str(), HOSTNAME_LABEL | "metadata.name")
+/// The node that a PV is pinned to, if only one can use it: its name if the node exists, else the value in the node affinity.
+///
+/// Each driver has its own label for that (`openebs.io/nodename`, `topology.topolvm.io/node`), so the nodes decide.
+pub(super) fn pinned_node(index: &Index<'_>, volume: &Volume) -> Option<String> {
+    let pinned_by = |term: &NodeTerm| {
+        let mut single =
+            term.labels.iter().chain(&term.fields).filter(|one| one.operator == "In" && one.values.len() == 1);
+        let requirement = single.find(|one| names_one_node(index, &one.key, &one.values[0]))?;
+        let existing = matching_nodes(index, term).next();
+        Some(existing.map_or(&requirement.values[0], |node| &node.meta.name).clone())
     };
-    let bound = |term: &NodeTerm| term.labels.iter().chain(&term.fields).any(names_one);
-    !volume.node_terms.is_empty() && volume.node_terms.iter().all(bound)
+    let (first, others) = volume.node_terms.split_first()?;
+    pinned_by(first).filter(|node| others.iter().all(|term| pinned_by(term).as_ref() == Some(node)))
 }
 
-/// The node that a PV is pinned to, if it is exactly one: its name if the node exists, else the value in the node
-/// affinity.
-pub(super) fn pinned_node(index: &Index<'_>, volume: &Volume) -> Option<String> {
-    if !is_pinned_to_one_node(volume) {
-        return None;
+/// Whether a label selects a single node, which may be gone.
+fn names_one_node(index: &Index<'_>, key: &str, value: &str) -> bool {
+    let name = key.rsplit('/').next().unwrap_or_default();
+    match index.nodes_with_label(key, value) {
+        [_, _, ..] => false,
+        _ if is_node_key(key) => true,
+        // A zone with one node can get another one at any time.
+        _ if name.ends_with("zone") || name.ends_with("region") || name.ends_with("zone-id") => false,
+        [_] => true,
+        [] => index.nodes().any(|node| node.meta.labels.get(key) == Some(&node.meta.name)),
     }
-    let existing = candidates(index, volume).next().map(|node| node.meta.name.clone());
-    existing.or_else(|| {
-        let mut requirements = volume.node_terms.iter().flat_map(|term| term.labels.iter().chain(&term.fields));
-        requirements.find(|requirement| requirement.operator == "In")?.values.first().cloned()
-    })
+}
+
+/// Whether the key of a label or field is one by which known drivers name a node.
+fn is_node_key(key: &str) -> bool {
+    matches!(key.rsplit('/').next(), Some("metadata.name" | "hostname" | "node" | "nodename" | "nodeid"))
 }
 
 /// The nodes that match a term, found by index: comparing every node with every volume would be too slow with 1,000
@@ -97,9 +106,10 @@ pub(super) fn describe_affinity(volume: &Volume) -> String {
     let mut parts: Vec<String> = requirements
         .map(|requirement| {
             let values = requirement.values.join(" or ");
-            match requirement.key.as_str() {
-                HOSTNAME_LABEL | "metadata.name" => format!("node/{values}"),
-                key => format!("nodes with {key} {} {values}", requirement.operator),
+            if is_node_key(&requirement.key) {
+                format!("node/{values}")
+            } else {
+                format!("nodes with {} {} {values}", requirement.key, requirement.operator)
             }
         })
         .collect();

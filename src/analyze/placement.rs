@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::context::{OrdinalContext, SetContext};
+use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
 use super::node_access;
+use super::nodes;
 use super::volumes;
 use crate::model::{Code, Resource, Severity};
 use crate::phrase;
@@ -12,7 +13,10 @@ use crate::phrase;
 /// Maximum number of free nodes or zones in a message.
 const MAX_LISTED_NAMES: usize = 3;
 
-pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
+pub(super) fn find(database: &DatabaseContext<'_>, context: &SetContext<'_>, findings: &mut Findings) {
+    if report_all_on_one_node(database, findings) {
+        return;
+    }
     if !context.index.has_read(Resource::Nodes) || context.workload.replicas < 2 {
         return;
     }
@@ -30,6 +34,20 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     if volumes::only_zone(context).is_none() {
         report_shared_zones(context, &by_zone, findings);
     }
+}
+
+/// Reports a database whose only copies are on one node, even if no other node is free.
+fn report_all_on_one_node(database: &DatabaseContext<'_>, findings: &mut Findings) -> bool {
+    let members = || database.sets.iter().flat_map(|set| set.desired_ordinals().map(move |ordinal| (set, ordinal)));
+    let pinned: Option<BTreeSet<String>> = members().map(|(set, ordinal)| nodes::pinned_to(set, ordinal)).collect();
+    let pinned = Vec::from_iter(pinned.unwrap_or_default());
+    let ([node], 2..) = (pinned.as_slice(), members().count()) else { return false };
+    for (_, ordinal) in members() {
+        let predicate = format!("share {node}, and all their volumes are pinned to it");
+        let finding = RawFinding::new(Severity::Warning, Code::NodeShared, Kind::Pod, ordinal.name.as_str(), predicate);
+        findings.add(finding.why("if that node fails, every copy of the data is unavailable"));
+    }
+    true
 }
 
 fn report_shared_nodes(

@@ -174,6 +174,9 @@
 - codes: [replication-broken, errant-transactions]
   options:
     - apply any transactions that you need from it on the primary, then re-clone it; skipping transactions keeps the data different => REBUILD
+- codes: [replica-incomplete]
+  options:
+    - re-clone it from a dump or a backup of the primary, and give it a server_id that no member has had
 - codes: [replica-writable]
   options:
     - set `super_read_only` (MariaDB `read_only`) to ON, also in its configuration

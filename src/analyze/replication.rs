@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Criteria;
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
-use super::credentials;
 use super::findings::{Findings, Kind, RawFinding};
 use super::idle::first_sync;
 use super::names;
@@ -29,7 +28,7 @@ struct ReplicationCheck<'s, 'a> {
 pub(super) struct ReplicationState<'a> {
     pub(super) leadership: Leadership<'a>,
     /// Whether the primary is unknown only because there are no credentials for it.
-    pub(super) is_primary_behind_login: bool,
+    pub(super) is_primary_unqueried: bool,
     /// Members with another timeline or cluster ID than the primary, and a description of the difference.
     pub(super) diverged: Vec<(&'a Member, String)>,
 }
@@ -37,8 +36,9 @@ pub(super) struct ReplicationState<'a> {
 impl<'a> ReplicationState<'a> {
     pub(super) fn new(database: &DatabaseContext<'_>, topology: &'a Topology) -> Self {
         let leadership = leadership(database, topology);
-        let is_primary_behind_login = matches!(&leadership, Leadership::NoneKnown(unknown) if is_primary_behind_login(database, topology, unknown));
-        Self { leadership, is_primary_behind_login, diverged: find_diverged(topology) }
+        let is_primary_unqueried =
+            matches!(&leadership, Leadership::NoneKnown(unknown) if is_primary_unqueried(topology, unknown));
+        Self { leadership, is_primary_unqueried, diverged: find_diverged(topology) }
     }
 
     /// How a member has diverged from the primary, if it has.
@@ -124,9 +124,9 @@ fn leadership<'a>(database: &DatabaseContext<'_>, topology: &'a Topology) -> Lea
     if unresponsive.is_empty() { Leadership::None } else { Leadership::NoneKnown(unresponsive) }
 }
 
-/// Whether nothing indicates a failed primary: all members of unknown role only require a login, and all others receive changes.
-fn is_primary_behind_login(database: &DatabaseContext<'_>, topology: &Topology, unknown: &[&Member]) -> bool {
-    unknown.iter().all(|member| credentials::missing_in(database, member).is_some())
+/// Whether nothing indicates a failed primary: all members of unknown role could not be queried, and all others receive changes.
+fn is_primary_unqueried(topology: &Topology, unknown: &[&Member]) -> bool {
+    unknown.iter().all(|member| member.obstacle.is_some())
         && topology.members.iter().filter(|member| member.role.value().is_some()).all(is_receiving)
 }
 
@@ -223,7 +223,7 @@ impl ReplicationCheck<'_, '_> {
                         .why("every write fails"),
                 );
             }
-            Leadership::NoneKnown(_) if self.replication.is_primary_behind_login => {}
+            Leadership::NoneKnown(_) if self.replication.is_primary_unqueried => {}
             Leadership::NoneKnown(unresponsive) => findings.add(self.no_known_primary(unresponsive)),
         }
     }
@@ -449,7 +449,6 @@ fn roles_of(names: &[String]) -> String {
 
 /// Reports members that did not respond or reported only a part of their status.
 pub(super) fn find_unresponsive(
-    database: &DatabaseContext<'_>,
     context: &SetContext<'_>,
     recognised: &Recognised,
     topology: &Topology,
@@ -467,7 +466,7 @@ pub(super) fn find_unresponsive(
         if outputs.peek().is_none() && !context.index.has_read(Resource::Probes) {
             continue;
         }
-        if credentials::missing_in(database, member).is_some() {
+        if member.obstacle.is_some() {
             continue;
         }
         let failed = outputs.find_map(|output| match &output.answer {

@@ -39,14 +39,25 @@ impl Report {
     /// Whether every member is ready and was measured, and there is no warning. Unknown is not healthy.
     #[must_use]
     pub fn is_healthy(&self) -> bool {
-        let is_missing_information =
-            |finding: &Finding| matches!(finding.code, Code::NotRead | Code::ProbeFailed | Code::CredentialsMissing);
-        self.head.replicas > 0
-            && self.head.ready == self.head.replicas
-            && self.head.alarm.is_empty()
-            && self.first_problem().is_none()
-            && !self.findings.iter().any(is_missing_information)
-            && self.rows.iter().all(Row::is_measured)
+        self.head.replicas > 0 && self.doubt().is_none() && self.rows.iter().all(Row::is_measured)
+    }
+
+    /// The first reason why it fails `--check`. Without a known engine there is nothing to measure, so ready pods are enough.
+    #[must_use]
+    pub fn doubt(&self) -> Option<String> {
+        let Head { ready, replicas, alarm, engine, .. } = &self.head;
+        let is_doubt = |finding: &&Finding| {
+            finding.severity != Severity::Note
+                || matches!(finding.code, Code::NotRead | Code::ProbeFailed | Code::CredentialsMissing)
+        };
+        if let Some(finding) = self.first_problem().or_else(|| self.findings.iter().find(is_doubt)) {
+            return Some(finding.summary().to_owned());
+        }
+        if ready != replicas || !alarm.is_empty() {
+            return Some(format!("{alarm}{ready}/{replicas} ready"));
+        }
+        let unmeasured = self.rows.iter().find(|row| engine.engine != "generic" && row.role.value().is_none())?;
+        Some(format!("the role of {} is unknown", unmeasured.pod))
     }
 
     /// Combines the reports of the StatefulSets of one database. The head has the name and the counts of the database; its other

@@ -61,7 +61,7 @@ pub(super) fn saved_as_primary(
     has_manual_roles(database, engine, topology).then(|| format!("it may restart as a second primary: {why}"))
 }
 
-/// Whether a member that is down has the ordinal of a first primary, and nothing would demote it beside the present one.
+/// Whether a member that is down has the ordinal of a first primary or is the source of a replica, and nothing would demote it beside the present one.
 pub(super) fn may_return_as_primary(
     database: &DatabaseContext<'_>,
     context: &SetContext<'_>,
@@ -73,9 +73,11 @@ pub(super) fn may_return_as_primary(
     let is_replaced = topology.primaries().any(|primary| {
         context.ordinal_of(&primary.pod).is_some() && emptiness(database, topology, primary, ordinal).is_none()
     });
+    let is_source =
+        topology.members.iter().filter_map(|member| member.source.as_ref()).any(|host| ordinal.is_host(host));
     is_down
         && is_replaced
-        && ordinal.ordinal == context.workload.first_ordinal
+        && (is_source || ordinal.ordinal == context.workload.first_ordinal)
         && has_manual_roles(database, engine, topology)
 }
 

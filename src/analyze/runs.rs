@@ -1,12 +1,12 @@
 //! Unfinished runs, and the temporary changes of abandoned runs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::context::{ClaimContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
 use crate::model::{
-    Claim, Code, HELPER_LABEL, PodManagement, PodName, RELOCATION_TAINT, RETAINED_LABEL, Resource, RunState, Severity,
-    Taint, Topology, Volume, copy_claim_name, fence_taint, relocation_taint_value, retained_for,
+    Claim, Code, FENCE_LABEL, HELPER_LABEL, PodManagement, PodName, RELOCATION_TAINT, RETAINED_LABEL, Resource,
+    RunState, Severity, Taint, Topology, Volume, copy_claim_name, fence_taint, relocation_taint_value, retained_for,
 };
 use crate::phrase::kubectl;
 
@@ -39,12 +39,12 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
             }
             RunState::NeedsResume => stopped("resume"),
             RunState::NeedsUndo => stopped("undo"),
-            RunState::NeedsOverride { command, check } => finding(Severity::Critical, Code::UnfinishedRun, unfinished.clone())
-                .why(
-                    "a PVC of the member was deleted meanwhile, and it has got a volume without its data; the command restarts it \
-                     with its data and retains that volume",
-                )
-                .next(context.command("stateful {} {} --allow {}", &[&command, &name, &check])),
+            RunState::NeedsOverride { command } => finding(Severity::Critical, Code::UnfinishedRun, unfinished.clone())
+                .why("a PVC of the member was deleted meanwhile, and it has got a volume without its data")
+                .option(
+                    format!("restart it with its data, and retain that volume (`{command}` needs an override)"),
+                    None,
+                ),
             RunState::PrimaryEvicted => continue,
             RunState::Abandoned { .. } => {
                 let repair = match topology.primaries().next() {
@@ -58,7 +58,7 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
         });
     }
     // Taints and copies of an unfinished run are not reported: `resume` or `undo` removes them.
-    if states.iter().all(|state| matches!(state, RunState::Abandoned { .. } | RunState::PrimaryEvicted)) {
+    if !states.iter().any(|state| state.blocks_changes()) {
         find_fences(context, topology, !states.contains(&RunState::Abandoned { needs_fence: false }), findings);
         let is_replaced = states.contains(&RunState::PrimaryEvicted)
             && topology.primaries().next().is_some()
@@ -110,39 +110,58 @@ fn find_pods_behind_fence(context: &SetContext<'_>, findings: &mut Findings) {
 /// Failed primaries whose failover has ended before they rejoined.
 fn find_fences(context: &SetContext<'_>, topology: &Topology, needs_fence: bool, findings: &mut Findings) {
     let responds = |pod: &PodName| topology.member(pod).is_some_and(|one| one.role.value().is_some());
+    for (pod, (finding, removals)) in &fences(context) {
+        let (finding, remove) = (finding.clone(), removals.join(" && "));
+        let others_respond = context.ordinals.iter().all(|other| other.name == *pod || responds(&other.name));
+        let risk = format!("without the fence, {pod} could start as a second primary");
+        findings.add(match topology.primaries().next() {
+            _ if context.ordinal_of(pod).is_none() => finding
+                .why(format!("{pod} would start as a primary after a scale-up: delete its PVCs, then run `{remove}`")),
+            Some(primary) if !responds(pod) => finding
+                .why(risk)
+                .next(context.command("stateful promote {} --to {}", &[&context.workload.meta.name, &primary.pod])),
+            None if !others_respond => finding.why(risk),
+            None if needs_fence => finding
+                .why(format!(
+                    "without the fence, {pod} could start as the primary with older data than the other members"
+                ))
+                .next(context.command("stateful promote {} --failover", &[&context.workload.meta.name])),
+            Some(_) | None => finding.next(remove),
+        });
+    }
+}
+
+/// For each fenced member a finding, and the commands that remove the fence. A Node that has registered again has lost its taint.
+fn fences(context: &SetContext<'_>) -> BTreeMap<PodName, (RawFinding, Vec<String>)> {
+    let mut fences = BTreeMap::new();
+    let mut add = |pod: PodName, kind, name: &str, effect: &str, removal| {
+        let predicate = format!("{effect}: a failover has fenced {pod}");
+        let finding = RawFinding::new(Severity::Warning, Code::RunLeftover, kind, name, predicate);
+        fences.entry(pod).or_insert((finding, Vec::new())).1.push(removal);
+    };
     for node in context.index.nodes() {
         for Taint { key, value, .. } in &node.taints {
-            let pod = &PodName(value.clone());
-            if *key != fence_taint(&context.workload.meta.namespace, pod)
-                || context.workload.ordinal_of(value).is_none()
+            let (pod, node) = (PodName(value.clone()), &node.meta.name);
+            if *key == fence_taint(&context.workload.meta.namespace, &pod)
+                && context.workload.ordinal_of(value).is_some()
             {
-                continue;
+                add(pod, Kind::Node, node, "accepts no pods", kubectl("taint nodes {} {}-", &[node, key]));
             }
-            let node = node.meta.name.as_str();
-            let predicate = format!("accepts no pods: a failover has fenced {pod}");
-            let finding = RawFinding::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, predicate);
-            let others_respond = context.ordinals.iter().all(|other| other.name == *pod || responds(&other.name));
-            let risk = format!(
-                "without the taint, {pod} could start as a second primary; if it cannot rejoin, re-clone it on another node: delete its PVCs and its pod"
-            );
-            findings.add(match topology.primaries().next() {
-                _ if context.ordinal_of(pod).is_none() => finding.why(format!(
-                    "{pod} would start as a primary after a scale-up: delete its PVCs, then run `{}`",
-                    kubectl("taint nodes {} {}-", &[&node, &key])
-                )),
-                Some(primary) if !responds(pod) => finding
-                    .why(risk)
-                    .next(context.command("stateful promote {} --to {}", &[&context.workload.meta.name, &primary.pod])),
-                None if !others_respond => finding.why(risk),
-                None if needs_fence => finding
-                    .why(format!(
-                        "without the taint, {pod} could start as the primary with older data than the other members"
-                    ))
-                    .next(context.command("stateful promote {} --failover", &[&context.workload.meta.name])),
-                Some(_) | None => finding.next(kubectl("taint nodes {} {}-", &[&node, &key])),
-            });
         }
     }
+    for ordinal in &context.ordinals {
+        for volume in ordinal.claims.iter().filter_map(|pvc| pvc.volume).filter(|volume| volume.is_fenced()) {
+            let (name, key) = (&volume.meta.name, FENCE_LABEL.0);
+            add(
+                ordinal.name.clone(),
+                Kind::Volume,
+                name,
+                "can be used on no node",
+                kubectl("label pv {} {}-", &[name, &key]),
+            );
+        }
+    }
+    fences
 }
 
 /// Copy pods, PVCs and taints of abandoned migrations. `is_replaced`: the member was the primary, and another one is now.

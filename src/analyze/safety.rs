@@ -11,6 +11,9 @@ use super::{role_reset, rollout};
 use crate::engine;
 use crate::model::{Code, Known, Member, Needs, PodManagement, Role, Topology};
 
+/// The code of the blocker of a member that is down, and may start as a second primary.
+pub(crate) const FORMER_PRIMARY: &str = "formerPrimary";
+
 /// The inputs of the safety checks.
 pub(super) struct SafetyCheck<'s, 'a> {
     pub(super) database: &'s DatabaseContext<'a>,
@@ -87,7 +90,7 @@ impl SafetyCheck<'_, '_> {
             if !has_slot
                 && role_reset::may_return_as_primary(self.database, self.context, self.engine, self.topology, ordinal)
             {
-                blockers.add_unknown("roleReset", "it may be the former primary, and start as a second one");
+                blockers.add_unknown(FORMER_PRIMARY, "it may be the former primary, and start as a second one");
             }
         }
         [blockers.no, blockers.unknown].concat()

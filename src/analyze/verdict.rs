@@ -32,7 +32,7 @@ pub(super) fn describe(
         Leadership::Several(primaries) if primaries.len() == 2 => "TWO PRIMARIES; ".to_owned(),
         Leadership::Several(primaries) => format!("{} PRIMARIES; ", primaries.len()),
         Leadership::None => "NO PRIMARY; ".to_owned(),
-        Leadership::NoneKnown(_) if replication.is_primary_behind_login => String::new(),
+        Leadership::NoneKnown(_) if replication.is_primary_unqueried => String::new(),
         Leadership::NoneKnown(_) => "NO KNOWN PRIMARY; ".to_owned(),
         _ if topology.findings.iter().any(|finding| finding.code == Code::NoPrimary) => "NO LEADER; ".to_owned(),
         _ if reports_blocked_writes(topology) => "WRITES BLOCKED; ".to_owned(),

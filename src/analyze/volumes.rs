@@ -40,19 +40,16 @@ fn report_retained(context: &SetContext<'_>, findings: &mut Findings) {
         let (Some(pod), Some(claim)) = (retained_member(context, volume), &volume.claim) else { continue };
         let data = RetainedData::of(volume, context.index.all_volumes());
         let predicate = format!("is retained{}: it has {}", size_clause(volume), data.describe(&pod));
-        let (why, command) = if data.may_be_only_copy() {
-            (
-                "check that you do not need this data before you delete it",
-                "stateful migrate {} --finish --allow diverged --dry-run",
-            )
+        let why = if data.may_be_only_copy() {
+            "check that you do not need this data before you delete it"
         } else {
-            ("it occupies storage and is no longer used", "stateful migrate {} --finish")
+            "it occupies storage and is no longer used"
         };
         findings.add(
             RawFinding::new(Severity::Note, Code::VolumeRetained, Kind::Volume, volume.meta.name.as_str(), predicate)
                 .qualifier(claim.name.as_str())
                 .why(why)
-                .next(context.command(command, &[&pod])),
+                .next(context.command("stateful migrate {} --finish", &[&pod])),
         );
     }
 }
@@ -97,14 +94,24 @@ fn check_volume(
     findings.add_optional(check_run_taint(context, pvc, volume));
 }
 
-/// Reports a node that a migration or a failover blocks with a taint. That takes seconds, unless the run was interrupted.
+/// Reports a volume that a migration or a failover blocks, by a taint of its node or by its label. That takes seconds, unless the run was interrupted.
 fn check_run_taint(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<RawFinding> {
-    let (node, run) = node_access::candidates(context.index, volume)
-        .find_map(|node| Some((&node.meta.name, node_access::blocking_run(node)?)))?;
-    let predicate = format!("is pinned to {node}, which is blocked by {run}");
+    let taint = node_access::candidates(context.index, volume)
+        .find_map(|node| Some((&node.meta.name, node_access::blocking_run(node)?)));
+    let (predicate, why) = match taint {
+        Some((node, run)) => (
+            format!("is pinned to {node}, which is blocked by {run}"),
+            "a pod that stops there cannot start again until the taint is removed",
+        ),
+        None if volume.is_fenced() => (
+            "is fenced by a failover".to_owned(),
+            "its pod would start as a second primary, so it is kept from starting",
+        ),
+        None => return None,
+    };
     Some(
         volume_finding(Severity::Warning, Code::VolumeNodeTainted, pvc, volume, predicate)
-            .why("a pod that stops there cannot start again until the taint is removed")
+            .why(why)
             // The run may belong to any namespace.
             .next(kubectl("stateful status -A", &[])),
     )
@@ -199,6 +206,7 @@ fn node_names(nodes: &[&Node]) -> String {
 
 /// A volume that selects an existing node by its name in the host name label, which has another value there.
 fn check_host_label(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<RawFinding> {
+    volume.node_terms.iter().flat_map(|term| &term.labels).find(|label| label.key == HOSTNAME_LABEL)?;
     let name = node_access::pinned_node(context.index, volume)?;
     let label = context.index.node(&name)?.meta.labels.get(HOSTNAME_LABEL).map_or("no such label", String::as_str);
     let predicate =

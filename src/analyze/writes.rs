@@ -16,6 +16,9 @@ pub(crate) const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 /// Values of a role label that mean the primary.
 const PRIMARY_ROLES: [&str; 3] = ["primary", "master", "leader"];
 
+/// Words in the name of a Service that suggest writes.
+const WRITE_WORDS: [&str; 7] = ["rw", "primary", "master", "leader", "main", "write", "writer"];
+
 /// Values of a role label that mean a replica.
 const REPLICA_ROLES: [&str; 6] = ["replica", "replicas", "read", "secondary", "standby", "slave"];
 
@@ -48,6 +51,10 @@ pub(super) fn find(
     } else if let Some(primary) = primary.filter(|_| !context.has_active_run()) {
         findings.add_optional(find_unrouted(context, primary));
     }
+    let has_led_to_primary = |service: &Service, replica: &OrdinalContext<'_>| {
+        primary.is_some_and(|primary| was_route(database, context, service, replica, primary))
+            && role_reset::has_manual_roles(database, engine, topology)
+    };
     let mut services = BTreeSet::new();
     for ordinal in replicas(context, topology) {
         let labels = context.labels_of(ordinal);
@@ -55,7 +62,7 @@ pub(super) fn find(
             .index
             .services_selecting(context.namespace(), labels)
             .into_iter()
-            .filter(|service| is_for_writes(service))
+            .filter(|service| is_for_writes(service) || has_led_to_primary(service, ordinal))
             .collect();
         for service in &misrouted {
             if services.insert(&service.meta.name) {
@@ -81,6 +88,31 @@ pub(super) fn find(
             );
         }
     }
+}
+
+/// Whether a Service that selects a replica was made for the primary: it leads to the first ordinal of a StatefulSet and to no other
+/// member, and the present primary has no such Service, or only this one is named for writes.
+fn was_route(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    service: &Service,
+    replica: &OrdinalContext<'_>,
+    primary: &str,
+) -> bool {
+    let leads_only_to = |service: &Service, pod: &str| {
+        let members =
+            database.sets.iter().flat_map(|set| set.desired_ordinals().map(move |one| (one, set.labels_of(one))));
+        members.filter(|(_, labels)| selects_labels(service, labels)).map(|(one, _)| one.name.as_str()).eq([pod])
+    };
+    if replica.ordinal != context.workload.first_ordinal
+        || is_named_for_reads(service)
+        || !leads_only_to(service, replica.name.as_str())
+    {
+        return false;
+    }
+    let mut routes =
+        context.index.services_in(context.namespace()).iter().filter(|other| leads_only_to(other, primary));
+    routes.all(|route| has_word(service, &WRITE_WORDS) && !has_word(route, &WRITE_WORDS) && !is_for_writes(route))
 }
 
 /// Finds a member that is down and still selected for writes, as after a manual failover.
@@ -212,10 +244,18 @@ fn misrouted_finding(
 /// accordingly.
 pub(crate) fn is_for_writes(service: &Service) -> bool {
     let by_label = service.selector.iter().any(|(key, value)| is_primary_label(key, value));
-    let parts = service.meta.name.split('-');
-    let named = parts.into_iter().any(|word| word == "rw" || PRIMARY_ROLES.contains(&word));
+    let named = has_word(service, &PRIMARY_ROLES) || has_word(service, &["rw"]);
     let annotated = service.meta.annotations.contains_key(WRITES_ANNOTATION);
     by_label || ((named || annotated) && service.selector.contains_key(POD_NAME_LABEL))
+}
+
+/// Whether the name of a Service says that it is for replicas.
+pub(crate) fn is_named_for_reads(service: &Service) -> bool {
+    has_word(service, &REPLICA_ROLES) || has_word(service, &["ro", "reader", "readonly"])
+}
+
+fn has_word(service: &Service, words: &[&str]) -> bool {
+    service.meta.name.split('-').any(|word| words.contains(&word))
 }
 
 /// Whether a label marks the primary.

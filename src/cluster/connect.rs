@@ -96,12 +96,13 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
 pub(super) struct Connection {
     pub(super) client: Client,
     pub(super) server: String,
+    pub(super) context: Option<String>,
     pub(super) namespace: String,
 }
 
 /// Creates a client. Credential plugins run here, before any progress line, because they may prompt the user.
 pub(super) async fn connect(args: &ConnectArgs) -> Result<Connection, ClusterError> {
-    let mut config = kubeconfig::configure(args)?;
+    let (mut config, context) = kubeconfig::configure(args)?;
     // `Cluster::with_timeout` has one timeout for connecting and the response together.
     config.connect_timeout = None;
     // `Cluster::get` retries: the client itself would retry for minutes without any message.
@@ -116,7 +117,7 @@ pub(super) async fn connect(args: &ConnectArgs) -> Result<Connection, ClusterErr
         .await
         .map_err(|error| ClusterError::Config(format!("cannot create the client: {error}")))?
         .map_err(|error| to_cluster_error(&error, &server, plugin.as_ref()))?;
-    Ok(Connection { client, server, namespace })
+    Ok(Connection { client, server, context, namespace })
 }
 
 fn to_cluster_error(error: &kube::Error, server: &str, plugin: Option<&ExecConfig>) -> ClusterError {

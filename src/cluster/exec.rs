@@ -15,7 +15,7 @@ use tokio::sync::{oneshot, watch};
 pub(super) use shell::IdleShells;
 
 use super::{Cluster, ClusterError, Stopwatch, Traffic};
-use crate::model::{Answer, ContainerName, Namespace, Outcome, PodName, Probe, Script};
+use crate::model::{Answer, ContainerName, Namespace, Obstacle, Outcome, PodName, Probe, Script};
 
 /// The maximum output of a command. Longer output is an error, because truncated output would be misread.
 const MAX_OUTPUT_BYTES: u64 = 4 * 1024 * 1024;
@@ -399,7 +399,7 @@ fn to_exec_error(error: &kube::Error, server: &str) -> ExecError {
     use http::StatusCode;
     use kube::client::UpgradeConnectionError;
     let classify = |code: StatusCode, why: String| match code {
-        StatusCode::FORBIDDEN => ExecError::Refused("forbidden: create pods/exec".to_owned()),
+        StatusCode::FORBIDDEN => ExecError::Refused(Obstacle::FORBIDDEN.to_owned()),
         code if code.is_client_error() => ExecError::NotStarted(why),
         _ => ExecError::Lost(why),
     };

@@ -15,17 +15,19 @@ use kube::config::{
 use super::connect::{ConnectArgs, Prompts};
 use super::{ClusterError, proxy};
 
-/// Makes the configuration from flags, kubeconfig and environment.
-pub(super) fn configure(args: &ConnectArgs) -> Result<Config, ClusterError> {
+/// Makes the configuration from flags, kubeconfig and environment. Also returns the name of the context, if that selects the cluster.
+pub(super) fn configure(args: &ConnectArgs) -> Result<(Config, Option<String>), ClusterError> {
     let Some(mut kubeconfig) = read(args)? else {
-        return in_cluster(args).ok_or_else(no_cluster);
+        return Ok((in_cluster(args).ok_or_else(no_cluster)?, None));
     };
     add_server(&mut kubeconfig, args);
     let context = context(&kubeconfig, args)?;
     let mut cluster = cluster(&kubeconfig, args.cluster.as_ref().unwrap_or(&context.cluster))?;
     let mut user = user(&kubeconfig, args, &context)?;
     apply_overrides(&mut cluster, &mut user, args);
-    config(&cluster, user, context.namespace)
+    let name = args.context.clone().or(kubeconfig.current_context);
+    let is_overridden = args.cluster.is_some() || args.server.is_some();
+    Ok((config(&cluster, user, context.namespace)?, name.filter(|_| !is_overridden)))
 }
 
 fn no_cluster() -> ClusterError {

@@ -72,6 +72,7 @@ const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::from_
 pub struct Cluster {
     client: Client,
     server: String,
+    context: Option<String>,
     namespace: String,
     timeout: Option<Duration>,
     traffic: Cell<Traffic>,
@@ -98,6 +99,7 @@ impl Cluster {
         Ok(Self {
             client: connection.client,
             server: connection.server,
+            context: connection.context,
             namespace: connection.namespace,
             timeout: (!args.request_timeout.is_zero()).then_some(args.request_timeout),
             traffic: Cell::default(),
@@ -106,12 +108,19 @@ impl Cluster {
         })
     }
 
+    /// Names the cluster in a question: "context prod", or else the address of its server.
+    #[must_use]
+    pub fn display(&self) -> String {
+        self.context.as_ref().map_or_else(|| format!("server {}", self.server), |name| format!("context {name}"))
+    }
+
     /// Wraps a given client, for tests.
     #[must_use]
     pub fn from_client(client: Client, namespace: &str, timeout: Duration) -> Self {
         Self {
             client,
             server: "test".to_owned(),
+            context: None,
             namespace: namespace.to_owned(),
             timeout: Some(timeout),
             traffic: Cell::default(),

@@ -3,13 +3,27 @@
 use serde_json::{Value, json};
 
 use super::{Address, Cluster, ClusterError, RequestMode};
-use crate::model::{Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, PodName};
+use crate::model::{FENCE_LABEL, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, PodName};
 use crate::plan::ObjectRef;
 
 /// The value that the Kubernetes documentation uses for the taint.
 const VALUE: &str = "nodeshutdown";
 
 impl Cluster {
+    /// Adds [`FENCE_LABEL`] to a PV, or removes it.
+    pub(crate) async fn set_fence_label(
+        &self,
+        volume: &ObjectRef,
+        fenced: bool,
+        mode: RequestMode,
+    ) -> Result<(), ClusterError> {
+        let (key, value) = FENCE_LABEL;
+        let patch = json!({"metadata": {"uid": volume.uid, "labels": {key: fenced.then_some(value)}}});
+        self.patch_with_mode(&Address::cluster_scoped("persistentvolumes", Some(&volume.name)), &patch, mode)
+            .await
+            .map(drop)
+    }
+
     /// Adds or removes a `NoSchedule` taint, if the node has the planned uid.
     pub(crate) async fn set_taint(
         &self,

@@ -14,5 +14,12 @@ pub async fn measure_data_loss(cluster: &Cluster, snapshot: &mut Snapshot, pod: 
     let namespace = snapshot.workloads.first().map(|workload| workload.meta.namespace.clone()).unwrap_or_default();
     let name = PodName(pod.name);
     let answer = cluster.exec(&namespace, &name, probe, TIMEOUT).await;
-    snapshot.probes.push(ProbeOutput { namespace, pod: name, pod_uid: pod.uid, id: probe.id.to_owned(), answer });
+    snapshot.probes.push(ProbeOutput {
+        obstacle: None,
+        namespace,
+        pod: name,
+        pod_uid: pod.uid,
+        id: probe.id.to_owned(),
+        answer,
+    });
 }

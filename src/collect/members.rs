@@ -12,7 +12,8 @@ use crate::analyze::{Criteria, group_by_links};
 use crate::cluster::{Cluster, ClusterError};
 use crate::engine;
 use crate::model::{
-    Answer, ContainerName, Gap, NodeName, Pod, Probe, ProbeOutput, Resource, Snapshot, Uid, Workload, parse_ordinal,
+    Answer, ContainerName, Gap, NodeName, Obstacle, Pod, Probe, ProbeOutput, Resource, Snapshot, Uid, Workload,
+    parse_ordinal,
 };
 
 /// How many databases are queried concurrently. Each query holds a connection of the API server and of a kubelet.
@@ -196,12 +197,14 @@ fn describe_targets(queries: &[PendingProbe], nodes: &BTreeSet<NodeName>) -> Str
 }
 
 fn output(query: &PendingProbe, answer: Answer) -> ProbeOutput {
+    let obstacle = Obstacle::of(&answer, &query.probe.container);
     ProbeOutput {
         namespace: query.pod.meta.namespace.clone(),
         pod: query.pod.name(),
         pod_uid: query.pod.meta.uid.clone(),
         id: query.probe.id.to_owned(),
-        answer: answer.in_container(&query.probe.container),
+        answer: obstacle.as_ref().map_or(answer, |obstacle| Answer::Failed(obstacle.to_string())),
+        obstacle,
     }
 }
 

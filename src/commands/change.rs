@@ -9,6 +9,7 @@ mod storage;
 mod trust;
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
@@ -25,12 +26,17 @@ use crate::cluster::{Cluster, RequestMode, parse_duration};
 use crate::execute::{ExecutionOptions, Interrupt, LiveCluster, SendError, StopReason, execute};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals, RunJournal};
+use crate::model::Namespace;
+use crate::phrase;
 use crate::plan::{
     Approved, Confirmation, Consent, Effect, Event, Permission, Plan, RunId, Step, Timeout, WorkloadRef,
 };
 use crate::planner;
 use crate::ui::Written;
 use crate::view::{Screen, json, plan};
+
+/// The hint for a missing permission.
+pub(super) const RBAC_HINT: &str = "docs/rbac.md lists the permissions for this command";
 
 /// How a change is confirmed and run.
 #[derive(Clone, Debug, clap::Args)]
@@ -127,11 +133,6 @@ impl Change<'_> {
         F: AsyncFn() -> Result<Plan, Failure>,
     {
         let build_plan = async || self.complete(Box::pin(build_plan()).await?);
-        if let Some(dry_run) = self.args.dry_run {
-            let built = build_plan().await?;
-            let snapshots = self.plan_snapshots(&built).await?;
-            return Box::pin(self.show(&built, |screen| self.draw(snapshots.as_ref(), &built, screen), dry_run)).await;
-        }
         let mut journals = self.context.journals(self.cluster, workload, &self.args.journal_args).await;
         // Check for an unfinished run before planning: its partial changes could cause a misleading refusal.
         let cluster_unreadable = self.ensure_no_unfinished_run(&journals, None).await?;
@@ -144,6 +145,10 @@ impl Change<'_> {
         }
         self.check_permissions(&first, &journals).await?;
         let mut snapshots = self.plan_snapshots(&first).await?;
+        // Only here: a dry run makes every check of the real run.
+        if let Some(dry_run) = self.args.dry_run {
+            return Box::pin(self.show(&first, |screen| self.draw(snapshots.as_ref(), &first, screen), dry_run)).await;
+        }
         let mut plan = first;
         let approved = loop {
             let consent = self.confirm_plan(&plan, |screen| self.draw(snapshots.as_ref(), &plan, screen))?;
@@ -237,6 +242,9 @@ impl Change<'_> {
             }
         };
         drop(progress);
+        for kill in target.kills() {
+            self.context.ui.warn(&kill);
+        }
         let run = journal.run().clone();
         self.record_event(&outcome, &run, journals).await;
         journal.close().await;
@@ -352,8 +360,7 @@ impl Change<'_> {
             return Ok(());
         }
         let message = format!("nothing was changed: missing permission to {}", missing.join(", "));
-        let failure =
-            Failure::new(FailureKind::Unreachable, message).hint("docs/rbac.md lists the permissions for this command");
+        let failure = Failure::new(FailureKind::Unreachable, message).hint(RBAC_HINT);
         let journal = missing.iter().all(|one| one.contains("configmaps") || one.contains("leases"));
         Err(if journal { failure.hint(LOCAL_HINT) } else { failure })
     }
@@ -366,14 +373,20 @@ impl Change<'_> {
             steps => format!("run these {steps} steps"),
         };
         let consent = self.consent(shown, &question)?;
-        self.confirm_words(consent, shown.confirmations.iter().cloned().chain(deletion_confirmations(&shown.steps)))?;
+        let words = shown.confirmations.iter().cloned().chain(deletion_confirmations(&shown.steps));
+        self.confirm_words(consent, &self.place([&shown.workload.namespace]), words)?;
         Ok(consent)
     }
 
     /// Asks for the word of each confirmation, unless `--yes` is set.
-    fn confirm_words(&self, consent: Consent, words: impl Iterator<Item = Confirmation>) -> Result<(), Failure> {
+    fn confirm_words(
+        &self,
+        consent: Consent,
+        place: &str,
+        words: impl Iterator<Item = Confirmation>,
+    ) -> Result<(), Failure> {
         for Confirmation { statement, word } in words.filter(|_| !matches!(consent, Consent::Flag)) {
-            let typed = self.context.ui.prompt_text(&format!("{statement}: type {word} to confirm"))?;
+            let typed = self.context.ui.prompt_text(&format!("{statement}: type {word} to confirm {place}"))?;
             if typed.as_deref() != Some(word.as_str()) {
                 return Err(Failure::new(
                     FailureKind::Refused,
@@ -386,20 +399,32 @@ impl Change<'_> {
 
     /// Gets the confirmation: from `--yes`, or at the prompt.
     fn consent(&self, plan: &Plan, question: &str) -> Result<Consent, Failure> {
-        self.ask(&format!("{question} on statefulset/{} in namespace {}?", plan.workload.name, plan.workload.namespace))
+        self.ask(&format!("{question} on statefulset/{}", plan.workload.name), &self.place([&plan.workload.namespace]))
     }
 
-    fn ask(&self, question: &str) -> Result<Consent, Failure> {
+    /// Where a change happens, for every question: "in namespace shop, context prod".
+    pub(super) fn place<'n>(&self, namespaces: impl IntoIterator<Item = &'n Namespace>) -> String {
+        let names = Vec::from_iter(BTreeSet::from_iter(namespaces));
+        let noun = if names.len() == 1 { "namespace" } else { "namespaces" };
+        format!("in {noun} {}, {}", phrase::list(&names), self.cluster.display())
+    }
+
+    fn ask(&self, question: &str, place: &str) -> Result<Consent, Failure> {
+        let ui = &self.context.ui;
         if self.args.yes {
             return Ok(Consent::Flag);
         }
-        match self.context.ui.confirm(question)? {
-            Some(true) => Ok(Consent::Prompt),
-            Some(false) => Err(Failure::new(FailureKind::Refused, "nothing was changed")),
-            None => Err(Failure::new(FailureKind::Refused, "nothing was changed: no terminal to confirm on")
-                .hint("pass --yes to run the plan without confirmation")),
+        if !ui.can_ask() {
+            return Err(Failure::new(FailureKind::Refused, "nothing was changed: no terminal to confirm on")
+                .hint("pass --yes to run the plan without confirmation"));
         }
+        if ui.confirm(&format!("{question} {place}?"))? { Ok(Consent::Prompt) } else { Err(not_confirmed()) }
     }
+}
+
+/// The failure for every answer that is not a yes.
+pub(super) fn not_confirmed() -> Failure {
+    Failure::new(FailureKind::Refused, "not confirmed: nothing was changed")
 }
 
 /// Returns a confirmation for each PVC or PV that the steps delete.

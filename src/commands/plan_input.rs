@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use super::Context;
+use super::change::RBAC_HINT;
 use super::change::{Change, ChangeArgs};
 use super::engine_args::EngineArgs;
 use super::journal_args::resume_hint;
@@ -15,7 +16,7 @@ use crate::collect::{
 };
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, unfinished_recreations};
-use crate::model::{DATABASE_ANNOTATION, Namespace, PodName, Snapshot, Workload, WorkloadName};
+use crate::model::{DATABASE_ANNOTATION, Namespace, Obstacle, PodName, Snapshot, Workload, WorkloadName};
 use crate::phrase::{kubectl, list};
 use crate::plan::{RequiredReads, Timeout, WorkloadRef};
 use crate::planner::Situation;
@@ -90,6 +91,11 @@ impl PlanInput {
         let mut collected = read_cluster(cluster, &request, Keep::Nothing, now, &report_progress).await?;
         probe_members(cluster, &request, &mut collected, &report_progress).await;
         drop(progress);
+        if collected.snapshot.probes.iter().any(|probe| probe.obstacle == Some(Obstacle::Forbidden)) {
+            let message =
+                "nothing was changed: missing permission to create pods/exec, so the members cannot be queried";
+            return Err(Failure::new(FailureKind::Unreachable, message).hint(RBAC_HINT));
+        }
         Ok(collected)
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Context;
-use super::change::{Change, run_id, scope_hint};
+use super::change::{Change, not_confirmed, run_id, scope_hint};
 use super::journal_args::journal_failure;
 use super::namespace_args::parse_single_name;
 use super::plan_input::{PlanArgs, PlanInput, to_timeout};
@@ -79,7 +79,6 @@ enum WaitForRestart {
 /// The values of `--allow` that apply to a promotion.
 const OVERRIDES: &[&str] = &[
     "archive",
-    "clients",
     "diverged",
     "durability",
     "empty-primary",
@@ -92,7 +91,6 @@ const OVERRIDES: &[&str] = &[
     "out-of-scope",
     "primary-running",
     "resync",
-    "role-reset",
     "unknown-role",
     "unlogged",
     "unreachable",
@@ -127,14 +125,9 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let requested = args.to.as_deref().map(|word| parse_member(sets, word)).transpose()?;
     let mut journals = context.journals(&cluster, WorkloadRef::of(workload), &args.plan.change.journal_args).await;
     journals.include(sets.iter().map(WorkloadRef::of));
-    if change.applies_changes() {
-        // First of all: the changes of an unfinished run can be the reason why no member is a candidate.
-        change.ensure_no_unfinished_run(&journals, None).await?;
-    }
-    // A dry run needs no permission for journals.
-    let runs = journals.runs().await.or_else(|error| {
-        if change.applies_changes() { Err(journal_failure(&error)) } else { Ok(StoredRuns::default()) }
-    })?;
+    // First of all: the changes of an unfinished run can be the reason why no member is a candidate.
+    change.ensure_no_unfinished_run(&journals, None).await?;
+    let runs = journals.runs().await.map_err(|error| journal_failure(&error))?;
     let request = Promote {
         expected: args.expected_primary.as_deref().map(|word| parse_member(sets, word)).transpose()?,
         last_promoted: runs.last_promoted().cloned(),
@@ -316,15 +309,14 @@ impl PromoteCommand<'_> {
         let Some(chosen) = chosen else {
             return Err(self.change.refusal_failure(&no_candidate_refusal(&situation, &found)));
         };
-        if requested.is_some() || eligible.len() < 2 || !self.change.needs_confirmation() {
+        // Without a terminal, the confirmation of the plan fails with the reason.
+        if requested.is_some() || eligible.len() < 2 || !self.change.needs_confirmation() || !ui.can_ask() {
             return Ok(Some(chosen));
         }
         let names: Vec<String> = eligible.iter().map(|candidate| candidate.row.pod.to_string()).collect();
-        match ui.choose("member to promote", &names)? {
-            Some(index) => Ok(eligible.get(index).map(|candidate| candidate.row.pod.clone())),
-            // Without a terminal, the confirmation of the plan fails with the reason.
-            None => Ok(Some(chosen)),
-        }
+        let question = format!("member to promote {}", self.change.place([situation.namespace()]));
+        let index = ui.choose(&question, &names)?.ok_or_else(not_confirmed)?;
+        Ok(eligible.get(index).map(|candidate| candidate.row.pod.clone()))
     }
 
     async fn plan(&self, mut snapshot: Snapshot, to: &PodName) -> Result<Plan, Failure> {

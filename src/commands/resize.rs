@@ -145,10 +145,9 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         };
         let plan = resize_containers(&situation, &request, &sizes, (run_id(now), now))
             .map_err(|refusal| change.refusal_failure(&refusal))?;
-        if change.applies_changes() {
-            let hint = "a resize in place needs Kubernetes 1.33, and cannot change the QoS class; `rollout` applies any template";
-            change.validate_on_server(&plan).await.map_err(|failure| failure.hint(hint))?;
-        }
+        let hint =
+            "a resize in place needs Kubernetes 1.33, and cannot change the QoS class; `rollout` applies any template";
+        change.validate_on_server(&plan).await.map_err(|failure| failure.hint(hint))?;
         Ok(plan)
     };
     change.plan_and_run(set.clone(), build_plan).await

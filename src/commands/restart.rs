@@ -95,7 +95,6 @@ pub(super) struct RollingArgs {
 /// The values of `--allow` that apply to a restart, or to its switchover.
 pub(super) const OVERRIDES: &[&str] = &[
     "archive",
-    "clients",
     "downgrade",
     "downtime",
     "durability",
@@ -186,9 +185,7 @@ impl RollingArgs {
         let sets: Vec<_> = find_database(name, context, cluster).await?.iter().map(WorkloadRef::of).collect();
         let mut journals = context.journals(cluster, sets[0].clone(), &self.plan.change.journal_args).await;
         journals.include(sets.clone());
-        if change.applies_changes() {
-            change.ensure_no_unfinished_run(&journals, None).await?;
-        }
+        change.ensure_no_unfinished_run(&journals, None).await?;
         let revisions = if is_rollout { read_revisions(cluster, &sets).await } else { Ok(Vec::new()) };
         let mut collected = input.collect(context, cluster, criteria).await?;
         let scope = context.one_namespace(cluster)?;

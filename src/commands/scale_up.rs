@@ -53,7 +53,7 @@ pub struct Args {
 }
 
 /// The values of `--allow` that apply to scaling up.
-const OVERRIDES: &[&str] = &["autoscaler", "diverged", "gitops", "old-data", SELF_JOIN];
+const OVERRIDES: &[&str] = &["autoscaler", "diverged", "gitops", "old-data", "own-writes", SELF_JOIN];
 
 /// The most members that one run adds: its journal is limited to 1 MiB.
 const MAX_ADDED: u32 = 50;

@@ -156,12 +156,14 @@ fn allow_overwriting(file: &Path, yes: bool, context: &Context) -> Result<(), Fa
     if !exists || yes {
         return Ok(());
     }
-    let question = format!("{} exists: overwrite it?", file.display());
-    match context.ui.confirm(&question)? {
-        Some(true) => Ok(()),
-        Some(false) => Err(Failure::new(FailureKind::Interrupted, "nothing was written")),
-        None => Err(Failure::new(FailureKind::Usage, format!("{} exists", file.display()))
-            .hint("no terminal to confirm on: pass --yes to overwrite it, or choose another file")),
+    if !context.ui.can_ask() {
+        return Err(Failure::new(FailureKind::Usage, format!("{} exists", file.display()))
+            .hint("no terminal to confirm on: pass --yes to overwrite it, or choose another file"));
+    }
+    if context.ui.confirm(&format!("{} exists: overwrite it?", file.display()))? {
+        Ok(())
+    } else {
+        Err(Failure::new(FailureKind::Interrupted, "nothing was written"))
     }
 }
 

@@ -19,7 +19,7 @@ use crate::collect::{
 };
 use crate::failure::{Failure, FailureKind};
 use crate::journal;
-use crate::model::{Gap, Resource, Severity, Snapshot, VolumeUsage};
+use crate::model::{Gap, Resource, Snapshot, VolumeUsage};
 use crate::ui::Written;
 use crate::view::list::{self, Line, Namespaces};
 use crate::view::{Layout, Screen, Width, json, status};
@@ -37,8 +37,8 @@ const WATCH_STALE_AFTER: Duration = Duration::from_secs(5);
   # Show the members of one database, what is wrong, and what to do
   kubectl stateful status db -n shop
 
-  # Exit with code 8 if any database of the cluster has a warning
-  kubectl stateful status -A --probe --check
+  # Exit with code 8 if any database of the cluster is not well
+  kubectl stateful status -A --check
 
   # Show a saved snapshot, without a cluster
   kubectl stateful status db --from db.json")]
@@ -68,7 +68,7 @@ pub struct Args {
     /// Report replicas whose lag exceeds this size, in bytes
     #[arg(long, value_name = "SIZE", value_parser = parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
     max_lag: Size,
-    /// Exit with code 8 if there is a warning or a critical finding
+    /// Exit with code 8 unless something is selected, and all of it was examined and is well; implies --probe
     #[arg(long)]
     check: bool,
     /// Print only the rows of the table
@@ -108,7 +108,7 @@ pub(super) fn parse_size(text: &str) -> Result<Size, String> {
 /// Shows the status of the selected StatefulSets.
 ///
 /// # Errors
-/// If they cannot be read or are not found, or `--check` has findings.
+/// If they cannot be read or are not found, or `--check` fails.
 pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let view = StatusView::new(args, context)?;
     if let Some(path) = &view.args.from {
@@ -153,7 +153,8 @@ impl<'a> StatusView<'a> {
         let collected = read_cluster(cluster, &request, Keep::Nothing, (self.context.now)(), &report_progress).await;
         self.report_deleted_sets(cluster, &collected).await?;
         let mut collected = collected?;
-        if !self.names.is_empty() {
+        // JSON has commands, which an unfinished run may block.
+        if self.reads_details() || matches!(self.args.output, Some(Output::Json | Output::Yaml)) {
             journal::read_unfinished(
                 cluster,
                 self.context.namespaces.journal_namespace().as_ref(),
@@ -224,7 +225,7 @@ impl<'a> StatusView<'a> {
 
     /// Whether requests are sent for single pods and nodes. A plain list needs none, however large the cluster is.
     fn reads_details(&self) -> bool {
-        !self.names.is_empty() || self.args.probe
+        !self.names.is_empty() || self.args.probe || self.args.check
     }
 
     fn read_request(&self, cluster: &Cluster) -> ReadRequest {
@@ -264,7 +265,7 @@ impl<'a> StatusView<'a> {
         for problem in problems {
             self.context.ui.warn(problem);
         }
-        let (text, worst) = self.render(snapshot, &self.context.ui.screen())?;
+        let (text, doubts) = self.render(snapshot, &self.context.ui.screen())?;
         if text.is_empty() {
             self.context.ui.status(&self.nothing_found());
             for hint in pods_only_operator_hints(&snapshot.pods, None) {
@@ -272,8 +273,13 @@ impl<'a> StatusView<'a> {
             }
         }
         let (Written::All | Written::ReaderGone) = self.context.ui.print(&text)?;
-        let found = worst.is_some_and(|worst| worst <= Severity::Warning);
-        if self.args.check && found { Err(Failure::silent(FailureKind::Findings)) } else { Ok(()) }
+        if !self.args.check || doubts.is_empty() && problems.is_empty() && !snapshot.workloads.is_empty() {
+            return Ok(());
+        }
+        for doubt in doubts {
+            self.context.ui.status(&format!("check failed: {doubt}"));
+        }
+        Err(Failure::silent(FailureKind::Findings))
     }
 
     fn nothing_found(&self) -> String {
@@ -289,23 +295,21 @@ impl<'a> StatusView<'a> {
         Criteria { max_lag_bytes: self.args.max_lag.0, engine: self.args.probes.engine.engine.clone() }
     }
 
-    /// Returns the text and the worst severity.
-    fn render(&self, snapshot: &Snapshot, screen: &Screen) -> Result<(String, Option<Severity>), Failure> {
+    /// Returns the text, and for each database that fails `--check` the reason.
+    fn render(&self, snapshot: &Snapshot, screen: &Screen) -> Result<(String, Vec<String>), Failure> {
         let criteria = self.criteria();
         let analysis = Analysis::new(snapshot, &criteria);
+        let mut doubts = Vec::new();
         let databases = snapshot.databases().into_iter().map(|sets| analysis.database(&sets).reports);
+        let databases = databases.inspect(|reports| doubts.extend(self.args.check.then(|| doubt(reports)).flatten()));
         let wide = if self.args.output == Some(Output::Wide) { Width::Wide } else { Width::Default };
         let layout = Layout { width: wide, no_headers: self.args.no_headers };
         let unexpected = |error: json::Error| Failure::new(FailureKind::Unexpected, error.to_string());
-        let worst_of = |reports: &[Report]| {
-            reports.iter().flat_map(|report| &report.findings).map(|finding| finding.severity).min()
-        };
         if self.names.is_empty() && matches!(self.args.output, None | Some(Output::Wide)) {
             let lines: Vec<Line> = databases.map(|reports| Line::of(&Report::of_database(&reports))).collect();
-            let worst = lines.iter().filter_map(Line::worst).min();
             let namespaces = if self.spans_namespaces(snapshot) { Namespaces::Shown } else { Namespaces::Hidden };
             let text = if lines.is_empty() { String::new() } else { list::render(&lines, namespaces, layout, screen) };
-            return Ok((text, worst));
+            return Ok((text, doubts));
         }
         let mut reports: Vec<Report> = Vec::new();
         for mut sets in databases {
@@ -329,7 +333,7 @@ impl<'a> StatusView<'a> {
                 screens.join("\n")
             }
         };
-        Ok((text, worst_of(&reports)))
+        Ok((text, doubts))
     }
 
     fn spans_namespaces(&self, snapshot: &Snapshot) -> bool {
@@ -408,6 +412,12 @@ impl<'a> StatusView<'a> {
             (Err(failure), Some(last)) => Ok(stale_screen(&format!("error: {} (retrying)", failure.message), last)),
         }
     }
+}
+
+/// Why a database fails `--check`, with its name.
+fn doubt(reports: &[Report]) -> Option<String> {
+    let report = Report::of_database(reports);
+    Some(format!("{} in {}: {}", report.head.database_display(), report.head.namespace, report.doubt()?))
 }
 
 /// The last screen of `--watch`, and its time.

@@ -1,5 +1,6 @@
 //! Addition of a member: the types that engines share, and how the members of each engine join their cluster.
 
+use super::mysql;
 use super::voting_group::non_member_finding;
 use super::{Engine, MemberServer, ProbeAnswers, etcd, postgres};
 use crate::model::{ClaimPolicy, Code, Finding, Pod, PodName, Severity, Workload};
@@ -88,6 +89,9 @@ pub fn addition(engine: &Engine, answers: &ProbeAnswers<'_>, request: &AdditionR
     let addition = match name {
         "postgres" => postgres::addition(answers, request),
         "etcd" => etcd::addition(answers, request),
+        "mysql" | "mariadb" if !request.reuses_volume && !answers.topology.is_peer_cluster() => {
+            mysql::check_own_writes(answers, &request.name).into_iter().fold(unknown, Addition::refuse)
+        }
         "minio" => {
             let measured = "a server pool of MinIO cannot grow";
             let objection = Objection::new("fixedSize", ObjectionKind::Permanent, measured, "its size is fixed");

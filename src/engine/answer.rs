@@ -69,6 +69,7 @@ mod tests {
     fn exited(exit_code: i32, stdout: &str, stderr: &str) -> ProbeOutput {
         let answer = Answer::Ended { exit_code, stdout: stdout.to_owned(), stderr: stderr.to_owned() };
         ProbeOutput {
+            obstacle: None,
             namespace: String::new().into(),
             pod: "db-0".into(),
             pod_uid: String::new().into(),

@@ -53,8 +53,8 @@ pub use etcd::{member_id_query, with_member_id};
 pub use hooks::{hook_argv, is_hook, remove_probe_hooks};
 pub use operation::{argv, hosts, is_cleanup, is_pipe};
 pub use promotion::{
-    DataLoss, FailedPrimary, MemberServer, OldPrimary, Promoter, Promotion, PromotionRequest, Redirect, Rejoin,
-    RepairRequest, SwitchoverPath,
+    DataLoss, FailedPrimary, MemberServer, OTHER_MANAGER, OldPrimary, Promoter, Promotion, PromotionRequest, Redirect,
+    Rejoin, RepairRequest, SwitchoverPath,
 };
 pub use rebuild::{Rebuild, RebuildRequest, is_rebuild_verified};
 pub use redact::redact;
@@ -111,6 +111,8 @@ pub struct Engine {
     pub restart_risk: fn(&ProbeAnswers<'_>, &PodName) -> Option<String>,
     /// The state that every restart of a server loses, if it is not measured.
     pub restart_note: Option<&'static str>,
+    /// The script that makes the server of an evicted pod stop cleanly, if SIGTERM does not. `restart_note` announces it.
+    shutdown: Option<&'static str>,
     recognition: &'static dyn Recognition,
     probes: fn(&Workload, &Pod, &ContainerName) -> Vec<Probe>,
     read: fn(&Workload, &[&Pod], &[&ProbeOutput]) -> Topology,
@@ -143,6 +145,7 @@ impl Engine {
         drain: |_, _| None,
         restart_risk: |_, _| None,
         restart_note: None,
+        shutdown: None,
         recognition: &generic::AnyWorkload,
         probes: |_, _, _| Vec::new(),
         read: |_, pods, _| Topology::unknown(pods.iter().map(|pod| pod.name()), "no engine to query"),
@@ -160,6 +163,12 @@ impl Engine {
     #[must_use]
     pub fn container(&self, pod: &Pod) -> Option<ContainerName> {
         self.recognition.container(pod)
+    }
+
+    /// The command that makes the server of a terminating pod stop cleanly; `None` if the stop signal is enough.
+    #[must_use]
+    pub fn shutdown_command(&self) -> Option<Vec<String>> {
+        self.shutdown.map(|script| script::probe_argv(script, &[]))
     }
 
     /// Returns the probes for a pod, to be run in `container`.

@@ -7,8 +7,13 @@ use crate::plan::{
     Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Operation, Process, Step, Timeout, Undo, Verdict,
 };
 
+/// The code of the objection that a failover manager which this program cannot ask decides the roles.
+pub const OTHER_MANAGER: &str = "otherManager";
+
 /// An engine's functions for switchover and failover.
 pub struct Promoter {
+    /// The port for clients, if a container declares none.
+    pub default_port: u16,
     /// See [`Engine::promotion`](super::Engine::promotion).
     pub(super) plan: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Promotion,
     /// Evaluates a check; `None` if it is not one of a promotion.
@@ -37,9 +42,13 @@ pub struct Promoter {
 
 impl Promoter {
     /// Creates the functions of an engine with one primary and no failover manager.
-    pub(super) const fn new(plan: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Promotion) -> Self {
+    pub(super) const fn new(
+        plan: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Promotion,
+        default_port: u16,
+    ) -> Self {
         Self {
             plan,
+            default_port,
             judge: |_, _| None,
             measure_data_loss: |_, _| None,
             repair: |_, _| None,

@@ -161,10 +161,30 @@ pub(super) fn other_cluster(name: &PodName) -> Objection {
     Objection::new("lastCopy", ObjectionKind::Permanent, measured, rule)
 }
 
-/// The reason not to remove a member from which others replicate; `hint` says how to move them.
-pub(super) fn check_no_followers(member: &model::Member, hint: &str) -> Option<Objection> {
-    let followers = member.followers.as_ref().filter(|followers| !followers.is_empty())?;
-    let measured = format!("{} has replicas: {}", member.pod, followers.join(", "));
+/// The reason not to remove a replica, or a member that is down, from which others replicate; `hint` says how to move them.
+///
+/// A member that is down lists no replicas, so their configured sources count, too.
+pub(super) fn check_no_followers(
+    topology: &Topology,
+    name: &PodName,
+    ip: Option<&str>,
+    hint: &str,
+) -> Option<Objection> {
+    let member = topology.member(name);
+    if member
+        .and_then(|member| member.role.value())
+        .is_some_and(|role| !matches!(role, model::Role::Replica | model::Role::StandbyLeader))
+    {
+        return None;
+    }
+    let is_own = |host: &str| Some(host) == ip || host.split('.').next() == Some(name.as_str());
+    let configured = topology.members.iter().filter(|other| other.source.as_deref().is_some_and(is_own));
+    let listed = member.and_then(|member| member.followers.clone());
+    let followers = listed.unwrap_or_else(|| configured.map(|other| other.pod.to_string()).collect());
+    if followers.is_empty() {
+        return None;
+    }
+    let measured = format!("{name} has replicas: {}", followers.join(", "));
     let rule = "no member may replicate from a member that is removed";
     Some(Objection::new("cascade", ObjectionKind::Permanent, measured, rule).hint(hint))
 }

@@ -5,7 +5,7 @@ use crate::model::{ContainerName, Probe, Script};
 /// Functions with which a script that changes something reports its result.
 const CHANGE_PRELUDE: &str = include_str!("result.sh");
 
-/// The same functions in a probe, whose result is its output. [`crate::model::Answer`] reads the exit codes.
+/// The same functions in a probe, whose result is its output. [`crate::model::Obstacle`] reads the last two.
 const PROBE_PRELUDE: &str = r#"failed() { printf '%s\n' "$*" >&2; exit 1; }
 again() { failed "$@"; }
 no_client() { printf '%s\n' "$*" >&2; exit 127; }

@@ -32,6 +32,7 @@ pub(super) fn pod(name: &str) -> Pod {
 /// Makes the result of a probe.
 pub(super) fn probe_result(pod: &str, id: &str, answer: Answer) -> ProbeOutput {
     ProbeOutput {
+        obstacle: None,
         namespace: String::new().into(),
         pod: pod.into(),
         pod_uid: String::new().into(),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kubectl_stateful_mover::program::find_mover;
 
+use super::evictions::Eviction;
 use super::target::{ExecutionTarget, SendError, send_sequentially};
 use crate::cluster::{
     Cluster, ClusterError, CopyError, FinalCopy, HelperState, RelocationContext, RequestMode, Scope, StageProgress,
@@ -12,7 +13,9 @@ use crate::cluster::{
 };
 use crate::collect::{self, Keep, Probing, ReadRequest};
 use crate::engine;
-use crate::model::{AddressList, ContainerName, Known, Outcome, Pod, PodName, Probe, Script, Snapshot, fence_taint};
+use crate::model::{
+    AddressList, ContainerName, Known, Outcome, Pod, PodName, Probe, Resource, Script, Snapshot, fence_taint,
+};
 use crate::plan::{
     Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, Measure, ObjectRef, Operation, Plan, Process, Relocation,
     RequiredReads, Stage, Timeout,
@@ -24,6 +27,9 @@ pub const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Timeout of a command. Longer operations must run in the background and be polled by a check.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Short, because the command is repeated, and the node may have failed.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Writes a line from its standard input to the file $1, readable only by its owner.
 const SAVE_LINE: &str = r#"umask 077
@@ -38,13 +44,27 @@ pub struct LiveCluster<'a> {
     current_activity: RefCell<Option<(String, Option<Measure>)>>,
     /// The copy of the last changes of a migrated member, if this process has made one.
     final_copy: RefCell<Option<FinalCopy>>,
+    evictions: RefCell<Vec<Eviction>>,
 }
 
 impl<'a> LiveCluster<'a> {
     /// Connects a plan to its cluster.
     #[must_use]
     pub fn new(cluster: &'a Cluster, plan: &'a Plan, now: fn() -> jiff::Timestamp) -> Self {
-        Self { cluster, plan, now, current_activity: RefCell::default(), final_copy: RefCell::default() }
+        Self {
+            cluster,
+            plan,
+            now,
+            current_activity: RefCell::default(),
+            final_copy: RefCell::default(),
+            evictions: RefCell::default(),
+        }
+    }
+
+    /// A warning for each evicted pod that did not stop cleanly.
+    #[must_use]
+    pub fn kills(&self) -> Vec<String> {
+        self.evictions.borrow().iter().filter_map(Eviction::kill).collect()
     }
 
     fn read_request(&self, reads: RequiredReads) -> ReadRequest {
@@ -68,6 +88,21 @@ impl<'a> LiveCluster<'a> {
         }
     }
 
+    async fn read(&self, reads: RequiredReads) -> Result<Snapshot, ClusterError> {
+        let request = self.read_request(reads);
+        if !reads.everything {
+            return collect::read_part(self.cluster, &request, reads, (self.now)()).await;
+        }
+        let mut collected = collect::read_cluster(self.cluster, &request, Keep::Nothing, (self.now)(), &|_| ()).await?;
+        collect::probe_members(self.cluster, &request, &mut collected, &|_| ()).await;
+        if reads.data_loss
+            && let Some((pod, probe)) = planner::data_loss_probe(self.plan, &collected.snapshot)
+        {
+            collect::measure_data_loss(self.cluster, &mut collected.snapshot, pod, &probe).await;
+        }
+        Ok(collected.snapshot)
+    }
+
     /// Sends an effect, or has the server validate it (dry run).
     ///
     /// # Errors
@@ -88,9 +123,7 @@ impl<'a> LiveCluster<'a> {
             Effect::HoldRollout { set, held } => Ok(cluster.hold_rollout(set, *held, mode).await?),
             Effect::SetTemplate { set, from, to } => Ok(cluster.set_template(set, (from, to), mode).await?),
             Effect::Cordon { node, cordoned } => Ok(cluster.cordon(node, *cordoned, mode).await?),
-            Effect::Fence { node, member, fenced } => Ok(cluster
-                .set_taint(node, (&fence_taint(&workload.namespace, member), member.as_str()), *fenced, mode)
-                .await?),
+            Effect::Fence { node, member, fenced } => self.fence(node, member, *fenced, mode).await,
             Effect::OutOfService { node, tainted, member } => {
                 Ok(cluster.set_out_of_service(node, *tainted, (namespace, member), mode).await?)
             }
@@ -144,6 +177,28 @@ impl<'a> LiveCluster<'a> {
         }
     }
 
+    /// The PVs come first in both directions: the taint is what the next plan and the scheduler react to.
+    async fn fence(
+        &self,
+        node: &ObjectRef,
+        member: &PodName,
+        fenced: bool,
+        mode: RequestMode,
+    ) -> Result<(), SendError> {
+        let snapshot =
+            Box::pin(self.read(RequiredReads { claims: true, volumes: true, ..RequiredReads::default() })).await?;
+        if let Some(gap) = [Resource::Claims, Resource::Volumes].into_iter().find_map(|kind| snapshot.gap(kind)) {
+            return Err(SendError::RetryLater(gap.to_string()));
+        }
+        for set in snapshot.workloads.iter().filter(|set| set.ordinal_of(member.as_str()).is_some()) {
+            for volume in snapshot.volumes_of(set, member).filter(|volume| volume.is_fenced() != fenced) {
+                self.cluster.set_fence_label(&ObjectRef::of(&volume.meta), fenced, mode).await?;
+            }
+        }
+        let taint = fence_taint(&self.plan.workload.namespace, member);
+        Ok(self.cluster.set_taint(node, (&taint, member.as_str()), fenced, mode).await?)
+    }
+
     async fn label(
         &self,
         pod: &ObjectRef,
@@ -180,10 +235,30 @@ impl<'a> LiveCluster<'a> {
 
     async fn evict(&self, pod: &ObjectRef, mode: RequestMode) -> Result<(), SendError> {
         let pod = self.recreated_pod(pod).await?.map_or_else(|| pod.clone(), |new| ObjectRef::of(&new.meta));
-        match self.cluster.evict(&self.plan.workload.namespace, &pod, mode).await {
-            Ok(true) => Ok(()),
-            Ok(false) => Err(SendError::RetryLater("a PDB does not allow the eviction now".to_owned())),
-            Err(error) => Err(error.into()),
+        let snapshot = Box::pin(self.observe(RequiredReads { pods: true, ..RequiredReads::default() })).await?;
+        if !self.cluster.evict(&self.plan.workload.namespace, &pod, mode).await? {
+            return Err(SendError::RetryLater("a PDB does not allow the eviction now".to_owned()));
+        }
+        let evicted = collect::members(&snapshot).find(|(_, member)| member.meta.uid == pod.uid);
+        if let Some((set, _)) = evicted.filter(|_| mode == RequestMode::Apply) {
+            self.evictions.borrow_mut().push(Eviction::begin(pod, Duration::from_secs(set.grace_seconds().into())));
+            self.shut_down_evicted(&snapshot).await;
+        }
+        Ok(())
+    }
+
+    /// Makes the servers of evicted pods stop cleanly. It is repeated while they run, because a preStop hook may delay their stop signal.
+    /// The command ends with its container, so its result tells nothing: [`Self::kills`] does.
+    async fn shut_down_evicted(&self, snapshot: &Snapshot) {
+        let Some(engine) = engine::by_name(&self.plan.engine) else { return };
+        let is_stopping = |pod: &Pod| self.evictions.borrow().iter().any(|eviction| eviction.is_stopping(pod));
+        for (set, pod) in collect::members(snapshot).filter(|(_, pod)| is_stopping(pod)) {
+            let container = engine::container(engine, set, pod, self.plan.container.as_deref());
+            if let Some((container, argv)) = container.zip(engine.shutdown_command()) {
+                self.cluster
+                    .exec(&pod.meta.namespace, &pod.name(), &command(&container, &argv), SHUTDOWN_TIMEOUT)
+                    .await;
+            }
         }
     }
 
@@ -384,18 +459,12 @@ impl<'a> LiveCluster<'a> {
 
 impl ExecutionTarget for LiveCluster<'_> {
     async fn observe(&self, reads: RequiredReads) -> Result<Snapshot, ClusterError> {
-        let request = self.read_request(reads);
-        if !reads.everything {
-            return collect::read_part(self.cluster, &request, reads, (self.now)()).await;
+        let snapshot = self.read(reads).await?;
+        for eviction in self.evictions.borrow_mut().iter_mut() {
+            eviction.observe(&snapshot);
         }
-        let mut collected = collect::read_cluster(self.cluster, &request, Keep::Nothing, (self.now)(), &|_| ()).await?;
-        collect::probe_members(self.cluster, &request, &mut collected, &|_| ()).await;
-        if reads.data_loss
-            && let Some((pod, probe)) = planner::data_loss_probe(self.plan, &collected.snapshot)
-        {
-            collect::measure_data_loss(self.cluster, &mut collected.snapshot, pod, &probe).await;
-        }
-        Ok(collected.snapshot)
+        Box::pin(self.shut_down_evicted(&snapshot)).await;
+        Ok(snapshot)
     }
 
     async fn send(&self, effect: &Effect) -> Result<(), SendError> {

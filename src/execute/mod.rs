@@ -14,6 +14,7 @@
 //! Every wait reports its progress, and which servers do not respond.
 
 mod blocker;
+mod evictions;
 mod interrupt;
 mod live;
 mod polling;

@@ -275,6 +275,8 @@ codes! {
     SyncStandbyMissing = "sync-standby-missing";
     /// Replication has stopped with an error.
     ReplicationBroken = "replication-broken";
+    /// A replica has skipped transactions, and will never get them.
+    ReplicaIncomplete = "replica-incomplete";
     /// A replica has transactions that the primary does not have.
     ErrantTransactions = "errant-transactions";
     /// A replica accepts writes from clients.

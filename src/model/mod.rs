@@ -6,6 +6,7 @@ mod known;
 mod meta;
 mod names;
 mod node;
+mod obstacle;
 mod part;
 mod pod;
 mod quantity;
@@ -27,9 +28,10 @@ pub use names::{
     ClaimName, ContainerName, Namespace, NodeName, PodName, Uid, VolumeName, WorkloadName, deserialize_name, is_name,
 };
 pub use node::{
-    FENCE_TAINT, Node, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, Taint, ZONE_LABEL, fence_taint,
-    relocation_taint_value,
+    FENCE_LABEL, FENCE_TAINT, Node, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, Taint, ZONE_LABEL,
+    fence_taint, relocation_taint_value,
 };
+pub use obstacle::Obstacle;
 pub use part::{CopyState, Needs, Part, PartCopy, Shortage};
 pub use pod::{ContainerLog, ContainerState, End, HELPER_LABEL, Phase, Pod, REVISION_LABEL, helper_pod_name, is_at};
 pub(crate) use quantity::{is_same_quantity, parse_quantity};

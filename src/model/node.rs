@@ -20,6 +20,12 @@ pub fn fence_taint(namespace: &super::Namespace, member: &super::PodName) -> Str
     format!("{FENCE_TAINT}{}", super::storage::short_hash(&format!("{namespace}.{member}")))
 }
 
+/// The label of the PVs of a failed primary: the part of its fence that outlasts the Node, which a cloud deletes by itself.
+///
+/// The scheduler starts no pod whose PV names another region than the node, unless the node has no zone or region at all. No driver of local
+/// volumes sets this deprecated key.
+pub const FENCE_LABEL: (&str, &str) = ("failure-domain.beta.kubernetes.io/region", "kubectl-stateful-fenced");
+
 /// The value of the taints of migrations, which identifies their StatefulSet even after it was recreated.
 #[must_use]
 pub fn relocation_taint_value(namespace: &super::Namespace, workload: &str) -> String {

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Attachment, Autoscaler, Claim, ContainerLog, ContainerName, CsiNode, Endpoint, Event, Heartbeat, Known, Meta,
-    Namespace, Node, Pdb, Pod, PodName, Service, StorageClass, StrandedPod, Uid, Volume, VolumeUsage, Workload,
+    Namespace, Node, Obstacle, Pdb, Pod, PodName, Service, StorageClass, StrandedPod, Uid, Volume, VolumeUsage,
+    Workload,
 };
 
 /// All data that was read at one moment.
@@ -63,6 +64,16 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
+    /// The PVs of a member that come from the volumeClaimTemplates of its StatefulSet. It needs no pod.
+    pub fn volumes_of(&self, set: &Workload, member: &PodName) -> impl Iterator<Item = &Volume> {
+        set.claim_templates.iter().filter_map(move |template| {
+            let name = format!("{}-{member}", template.name);
+            let claim =
+                self.claims.iter().find(|one| one.meta.namespace == set.meta.namespace && one.meta.name == name)?;
+            self.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)
+        })
+    }
+
     /// Records why a resource could not be read completely. The first reason counts.
     pub fn record_gap(&mut self, gap: Gap) {
         if self.has_read(gap.resource) {
@@ -289,6 +300,14 @@ pub struct UnfinishedRun {
     pub state: RunState,
 }
 
+impl RunState {
+    /// Whether no other change of the database can start.
+    #[must_use]
+    pub fn blocks_changes(self) -> bool {
+        !matches!(self, Self::Abandoned { .. } | Self::PrimaryEvicted)
+    }
+}
+
 /// The state of an [`UnfinishedRun`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunState {
@@ -302,8 +321,6 @@ pub enum RunState {
     NeedsOverride {
         /// The command that returns the member to its data: `resume` or `undo`.
         command: &'static str,
-        /// The override that it needs.
-        check: &'static str,
     },
     /// It is a promotion that was abandoned, and no later one has removed its temporary settings.
     Abandoned {
@@ -432,6 +449,9 @@ pub struct ProbeOutput {
     pub id: String,
     /// The result.
     pub answer: Answer,
+    /// Why the server was not queried, if that is the reason of a failed answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<Obstacle>,
 }
 
 /// The result of a probe.
@@ -448,44 +468,11 @@ pub enum Answer {
         /// The standard error.
         stderr: String,
     },
-    /// There is no output, with the reason: "no response within 5s", "forbidden: create pods/exec".
+    /// There is no output, with the reason: "no response within 5s".
     Failed(String),
 }
 
-/// The start of the reason of a probe that found no credentials; the name of the container follows.
-const NO_CREDENTIALS: &str = "no credentials in container ";
-
 impl Answer {
-    /// The exit code of a probe whose server requires a login that the container does not provide (`EX_NOPERM`).
-    const NO_CREDENTIALS_EXIT_CODE: i32 = 77;
-
-    /// Replaces the answer of a probe that found no credentials by a reason that names the container.
-    #[must_use]
-    pub fn in_container(self, container: &ContainerName) -> Self {
-        match self {
-            Self::Ended { exit_code: Self::NO_CREDENTIALS_EXIT_CODE, .. } => {
-                Self::Failed(format!("{NO_CREDENTIALS}{container}"))
-            }
-            Self::Ended { .. } | Self::Failed(_) => self,
-        }
-    }
-
-    /// The container, if the probe found no credentials in it.
-    #[must_use]
-    pub fn container_without_credentials(&self) -> Option<&str> {
-        let Self::Failed(why) = self else { return None };
-        why.strip_prefix(NO_CREDENTIALS)
-    }
-
-    /// Whether the container has no program for the probe: the shell or the container runtime did not find it.
-    #[must_use]
-    pub fn is_program_missing(&self) -> bool {
-        match self {
-            Self::Ended { exit_code, .. } => *exit_code == 127,
-            Self::Failed(why) => why.contains("executable file not found"),
-        }
-    }
-
     /// Returns the error message of a failed command: the first line that is not a JSON log record, which some print before it.
     #[must_use]
     pub fn error_message(stderr: &str) -> Option<&str> {

@@ -232,6 +232,13 @@ pub struct Volume {
 }
 
 impl Volume {
+    /// Whether it belongs to a failed primary, and has [`super::FENCE_LABEL`].
+    #[must_use]
+    pub fn is_fenced(&self) -> bool {
+        let (key, value) = super::FENCE_LABEL;
+        self.meta.labels.get(key).is_some_and(|own| own == value)
+    }
+
     /// Its name.
     #[must_use]
     pub fn name(&self) -> VolumeName {

@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use super::{Code, Obstacle};
 use super::{Finding, Known, Part, PodName, Workload};
 
 /// The detected engine.
@@ -73,6 +74,12 @@ impl Topology {
         self.members.iter().find(|member| member.pod == *pod)
     }
 
+    /// The engine's finding of a kind about the member of a pod.
+    #[must_use]
+    pub fn finding_about(&self, pod: &PodName, code: Code) -> Option<&Finding> {
+        self.findings.iter().find(|one| one.code == code && one.subject.strip_prefix("pod/") == Some(pod.as_str()))
+    }
+
     /// Whether the role of a pod's member is known.
     #[must_use]
     pub fn has_role(&self, pod: &PodName) -> bool {
@@ -126,6 +133,9 @@ pub struct Member {
     pub name: Option<String>,
     /// Its role.
     pub role: Known<Role>,
+    /// Why its server could not be queried, if that is why its role is unknown. The server may be well.
+    #[serde(skip)]
+    pub obstacle: Option<Obstacle>,
     /// Whether it is the elected leader of peers. Stopping it causes an election.
     pub is_leader: bool,
     /// Its state in the engine's own tools, in one word: `UN` in a ring, `dimr` for the roles of a node.
@@ -175,6 +185,7 @@ impl Member {
             pod,
             name: None,
             role: Known::unknown(why),
+            obstacle: None,
             is_leader: false,
             shown_as: None,
             share: None,

@@ -83,6 +83,23 @@ impl Workload {
         self.meta.annotations.get("kubectl-stateful.io/keeps-role").is_some_and(|value| value == "true")
     }
 
+    /// The grace period of its pods, in seconds.
+    #[must_use]
+    pub fn grace_seconds(&self) -> u32 {
+        const DEFAULT: u32 = 30;
+        self.template.grace_seconds.and_then(|seconds| u32::try_from(seconds).ok()).unwrap_or(DEFAULT)
+    }
+
+    /// The variable by which the image sets the role of its member at every start, as those of Bitnami do.
+    #[must_use]
+    pub fn role_variable(&self) -> Option<&str> {
+        let sets_role = |name: &&String| {
+            name.ends_with("_REPLICATION_MODE")
+                || ["REDIS_MASTER_HOST", "VALKEY_PRIMARY_HOST", "VALKEY_MASTER_HOST"].contains(&name.as_str())
+        };
+        self.template.containers.iter().flat_map(|container| &container.env_names).find(sets_role).map(String::as_str)
+    }
+
     /// Describes the init containers that can write to a volume of a container: "clone writes to volume data".
     #[must_use]
     pub fn init_writers(&self, container: &ContainerName) -> Vec<String> {

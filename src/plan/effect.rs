@@ -311,9 +311,11 @@ impl std::fmt::Display for Effect {
             Self::OutOfService { node, tainted: false, .. } => {
                 write!(f, "remove the out-of-service taint from node/{}", node.name)
             }
-            Self::Fence { node, member, fenced: true } => write!(f, "fence {member}: taint node/{}", node.name),
+            Self::Fence { node, member, fenced: true } => {
+                write!(f, "fence {member}: taint node/{}, and label its PVs", node.name)
+            }
             Self::Fence { node, member, fenced: false } => {
-                write!(f, "unfence {member}: remove the taint from node/{}", node.name)
+                write!(f, "unfence {member}: remove the taint from node/{}, and the label from its PVs", node.name)
             }
             Self::DeletePod { pod, .. } => write!(f, "delete pod/{}", pod.name),
             Self::Evict { pod } => write!(f, "evict pod/{}", pod.name),
@@ -448,7 +450,10 @@ impl Effect {
                 let verbs = ["get", "list", "patch"].into_iter().chain(orphaned.then_some("delete"));
                 verbs.map(|verb| Permission::new(verb, "", "persistentvolumes")).collect()
             }
-            Self::Cordon { .. } | Self::Fence { .. } | Self::OutOfService { .. } => {
+            Self::Fence { .. } => [("get", "nodes"), ("patch", "nodes"), ("patch", "persistentvolumes")]
+                .map(|(verb, resource)| Permission::new(verb, "", resource))
+                .into(),
+            Self::Cordon { .. } | Self::OutOfService { .. } => {
                 vec![Permission::new("get", "", "nodes"), Permission::new("patch", "", "nodes")]
             }
             Self::DeletePod { .. } => vec![Permission::new("get", "", "pods"), Permission::new("delete", "", "pods")],

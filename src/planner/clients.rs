@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::{Situation, gitops};
-use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, selects_labels};
+use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_named_for_reads, is_primary_label, selects_labels};
 use crate::engine::MemberServer;
-use crate::model::{AddressList, Endpoint, Pod, PodName, Resource, Service, Snapshot};
+use crate::model::{AddressList, Endpoint, Meta, Pod, PodName, Resource, Service, Snapshot};
+use crate::phrase::kubectl;
 use crate::plan::{
     AppliedWhen, Check, Effect, EndpointTarget, Goal, ObjectRef, Objection, ObjectionKind, Plan, Step, Timeout, Undo,
     Verdict, When,
@@ -17,6 +18,8 @@ const REQUEST_TIMEOUT: Timeout = Timeout::seconds(30);
 /// Words in the name of a Service that suggest a connection pooler.
 const POOLERS: &[&str] =
     &["pgbouncer", "pooler", "pgpool", "pgcat", "odyssey", "proxysql", "haproxy", "maxscale", "router", "twemproxy"];
+
+const CLIENTS_FOLLOW: &str = "clients must reach the new primary";
 
 /// How clients reach the primary.
 #[derive(Default)]
@@ -72,15 +75,8 @@ impl ClientRouting {
 pub(super) fn plan_routing(situation: &Situation<'_>, from: Option<&Pod>, to: &MemberServer) -> ClientRouting {
     let mut clients = ClientRouting::default();
     if let Some(gap) = situation.snapshot.gap(Resource::Services) {
-        clients.objections.push(
-            Objection::new(
-                "clients",
-                ObjectionKind::Unknown,
-                format!("Services are unknown ({})", gap.why),
-                "clients must reach the new primary",
-            )
-            .allow("clients"),
-        );
+        let measured = format!("Services are unknown ({})", gap.why);
+        clients.objections.push(Objection::new("clients", ObjectionKind::Unknown, measured, CLIENTS_FOLLOW));
         return clients;
     }
     let namespace = &situation.workload.meta.namespace;
@@ -100,7 +96,6 @@ pub(super) fn plan_routing(situation: &Situation<'_>, from: Option<&Pod>, to: &M
         {
             clients.steps.extend(update_selector_step(service, candidate));
             clients.objections.extend(check_other_labels(service, candidate));
-            clients.objections.extend(gitops::check_service_owner(service));
             routes.push(format!("service/{}", service.meta.name));
             clients.service.get_or_insert_with(|| service.meta.name.clone());
         }
@@ -114,9 +109,7 @@ pub(super) fn plan_routing(situation: &Situation<'_>, from: Option<&Pod>, to: &M
             }
             clients.steps.extend(swap_label_steps(key, from, candidate));
         }
-        clients
-            .objections
-            .extend(services.iter().filter_map(|service| check_fixed_label(situation, service, from, candidate)));
+        clients.objections.extend(check_route(situation, from));
         for service in &selectorless {
             if let Some((list, step)) = replace_endpoint_step(situation.snapshot, service, from, candidate) {
                 redirected.push(service.meta.name.as_str());
@@ -126,15 +119,12 @@ pub(super) fn plan_routing(situation: &Situation<'_>, from: Option<&Pod>, to: &M
             }
         }
     }
-    clients.notes.push(if routes.is_empty() {
-        let host = to.host.clone().unwrap_or_else(|| to.pod.name.clone());
-        format!("no Service selects only the primary: configure clients to connect to {host}")
-    } else {
-        format!("clients connect through {}", crate::phrase::list(&routes))
-    });
+    if !routes.is_empty() {
+        clients.notes.push(format!("clients connect through {}", crate::phrase::list(&routes)));
+    }
     let unchanged = selectorless.iter().filter(|service| !redirected.contains(&service.meta.name.as_str()));
     clients.notes.extend(unchanged.map(|service| selectorless_note(situation.snapshot, service, from)));
-    clients.notes.extend(manifest_notes(&clients.steps).chain(pooler_notes(&services)));
+    clients.notes.extend(manifest_notes(&services, &clients.steps).chain(pooler_notes(&services)));
     clients
 }
 
@@ -162,17 +152,83 @@ fn routes_writes_to_member(situation: &Situation<'_>, service: &Service) -> bool
     is_for_writes(service) && !situation.is_sharded() && service.selector.get(POD_NAME_LABEL).is_some_and(is_member)
 }
 
-/// Every new pod has the labels of its template, whatever its role is.
-fn check_fixed_label(situation: &Situation<'_>, service: &Service, from: &Pod, to: &Pod) -> Option<Objection> {
-    let template = &situation.set_of(&from.meta.name).template.labels;
-    service.selector.iter().find(|(key, value)| is_primary_label(key, value) && template.get(*key) == Some(value))?;
-    (selects_labels(service, &from.meta.labels) && !selects_labels(service, &to.meta.labels)).then(|| {
-        let (name, from) = (&service.meta.name, &from.meta.name);
-        let measured = format!("service/{name} selects the StatefulSet of {from}, by a label of its pod template");
-        Objection::new("clients", ObjectionKind::Permanent, measured, "clients must reach the new primary")
-            .hint(format!("make it select only {POD_NAME_LABEL}={from}"))
-            .allow("clients")
-    })
+/// The reasons why clients would not follow if another member replaced `primary`. The route is found by the pods that Services select.
+pub(super) fn check_route(situation: &Situation<'_>, primary: &Pod) -> Vec<Objection> {
+    let (set, name) = (situation.set_of(&primary.meta.name), &primary.meta.name);
+    let others = situation.report.rows.iter().filter(|row| row.wanted && row.pod.0 != *name);
+    let others: Vec<Pod> = others.map(|row| pod_or_template(situation, &row.pod)).collect();
+    let services = || situation.snapshot.services.iter().filter(|one| one.meta.namespace == set.meta.namespace);
+    let by_name = || {
+        services().filter(|one| routes_writes_to(situation, one, primary) || routes_writes_to_member(situation, one))
+    };
+    let selects_only_primary = |service: &&Service| {
+        selects_labels(service, &primary.meta.labels)
+            && !others.iter().any(|pod| selects_labels(service, &pod.meta.labels))
+    };
+    // Every new pod has the labels of its template, whatever its role is.
+    let is_fixed = |service: &&Service| selects_labels(service, &set.template.labels);
+    let has_role_label = |service: &&Service| {
+        let mut labels = service.selector.iter().filter(|(key, _)| !is_in_selector(situation, key));
+        labels.any(|(key, value)| is_primary_label(key, value)) && selects_labels(service, &primary.meta.labels)
+    };
+    let by_address = |service: &Service| {
+        service.selector.is_empty()
+            && others.iter().any(|to| replace_endpoint_step(situation.snapshot, service, primary, to).is_some())
+    };
+    let can_follow = by_name().next().is_some()
+        || services().filter(|one| !is_fixed(one)).any(|one| has_role_label(&one) || by_address(one));
+    // Beside a Service for writes, the governing one only gives the pods their names.
+    let has_other_purpose =
+        |service: &&Service| can_follow && service.meta.name == set.service || is_named_for_reads(service);
+    let fixed = services().filter(selects_only_primary).filter(is_fixed).filter(|one| !has_other_purpose(one));
+    let fixed: Vec<&Service> = fixed.filter(|one| situation.has_manual_roles() || is_for_writes(one)).collect();
+
+    let refuse = |measured: String, hint| {
+        Objection::new("clients", ObjectionKind::Permanent, measured, CLIENTS_FOLLOW).hint(hint)
+    };
+    let refuse_fixed =
+        |service: &Service| format!("service/{} selects {name} by the labels of {}", service.meta.name, set.display());
+    let repointable = fixed.iter().filter(|one| one.meta.name != set.service);
+    let mut objections: Vec<Objection> =
+        repointable.map(|one| refuse(refuse_fixed(one), select_by_name_hint(one, name))).collect();
+    if objections.is_empty()
+        && !can_follow
+        && situation.has_manual_roles()
+        && situation.snapshot.gap(Resource::Services).is_none()
+    {
+        let measured = fixed.first().map_or_else(
+            || format!("no Service leads only to {name}, so clients may use its name"),
+            |one| refuse_fixed(one),
+        );
+        objections.push(refuse(measured, new_service_hint(situation, primary)));
+    }
+    let is_failed = !situation.topology.has_role(&primary.name());
+    objections.extend(
+        by_name().filter_map(|one| {
+            gitops::check_service_owner(one).or_else(|| gitops::check_helm(one).filter(|_| !is_failed))
+        }),
+    );
+    objections
+}
+
+fn select_by_name_hint(service: &Service, pod: &str) -> String {
+    let Meta { name, namespace, .. } = &service.meta;
+    let command = kubectl("set selector service {} {}={} -n {}", &[name, &POD_NAME_LABEL, &pod, namespace]);
+    format!("select the pod by its name, also in the manifest: `{command}`")
+}
+
+fn new_service_hint(situation: &Situation<'_>, primary: &Pod) -> String {
+    let (name, namespace) = (format!("{}-rw", situation.workload.database_name()), situation.namespace());
+    let pods = situation.report.rows.iter().filter_map(|row| situation.pod(&row.pod));
+    let declared = pods.filter_map(|pod| Some((pod, situation.container(pod)?))).find_map(|(pod, server)| {
+        pod.containers.iter().find(|container| container.name == server)?.ports.first().copied()
+    });
+    let port =
+        declared.or(situation.engine.promoter.as_ref().map(|promoter| promoter.default_port)).unwrap_or_default();
+    let create = kubectl("create service clusterip {} --tcp={} -n {}", &[&name, &port, namespace]);
+    let select =
+        kubectl("set selector service {} {}={} -n {}", &[&name, &POD_NAME_LABEL, &primary.meta.name, namespace]);
+    format!("create a Service for writes, and connect all writers to it first: `{create} && {select}`")
 }
 
 /// Only the name of the pod changes in a selector, and a candidate in another StatefulSet may lack the other labels.
@@ -183,8 +239,8 @@ fn check_other_labels(service: &Service, candidate: &Pod) -> Option<Objection> {
         "service/{} also selects {key}={value}, which {} does not have",
         service.meta.name, candidate.meta.name
     );
-    let objection = Objection::new("clients", ObjectionKind::Permanent, measured, "clients must reach the new primary");
-    Some(objection.hint(format!("remove {key} from its selector")).allow("clients"))
+    let objection = Objection::new("clients", ObjectionKind::Permanent, measured, CLIENTS_FOLLOW);
+    Some(objection.hint(select_by_name_hint(service, service.selector.get(POD_NAME_LABEL)?)))
 }
 
 /// Finds the Services and labels that send writes to a member other than the primary.
@@ -277,13 +333,15 @@ fn routes_to(effect: &Effect, primary: &PodName) -> bool {
 }
 
 /// Notes on the Services whose selector changes. It cannot be detected whether a manifest will be applied later.
-fn manifest_notes(steps: &[Step]) -> impl Iterator<Item = String> {
+fn manifest_notes(services: &[&Service], steps: &[Step]) -> impl Iterator<Item = String> {
     steps.iter().filter_map(|step| {
-        let Effect::SetServiceSelector { service, to, .. } = &step.effect else { return None };
-        Some(format!(
-            "if service/{} has a manifest, select {to} there too: applying the old one stops writes",
-            service.name
-        ))
+        let Effect::SetServiceSelector { service: ObjectRef { name, uid }, to, .. } = &step.effect else { return None };
+        let is_in_chart = services.iter().any(|one| one.meta.uid == *uid && gitops::helm_release(one).is_some());
+        Some(if is_in_chart {
+            format!("unless the chart selects {to} for service/{name}, {}", gitops::HELM_UPGRADE)
+        } else {
+            format!("if service/{name} has a manifest, select {to} there too: applying the old one stops writes")
+        })
     })
 }
 

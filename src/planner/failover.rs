@@ -12,7 +12,7 @@ use super::Situation;
 use super::objections::{node_off_confirmation, node_off_unconfirmed};
 use super::promote::{AcceptedLoss, PlanParts, Promote, plan_parts, request_of};
 use crate::engine::{DataLoss, FailedPrimary, OldPrimary, Rejoin};
-use crate::model::{Known, PodManagement, PodName, fence_taint};
+use crate::model::{Known, PodManagement, PodName, Volume, fence_taint};
 use crate::phrase::{bytes, kubectl};
 use crate::plan::{
     AppliedWhen, Check, Confirmation, Effect, HelperPod, ObjectRef, Objection, ObjectionKind, Plan, Step, Timeout,
@@ -42,7 +42,8 @@ pub(super) fn fenced_members(situation: &Situation<'_>) -> impl Iterator<Item = 
 fn is_fenced(situation: &Situation<'_>, failed: &FailedPrimary) -> bool {
     let key = fence_taint(&situation.workload.meta.namespace, &failed.pod);
     let node = situation.snapshot.nodes.iter().filter(|node| node.meta.uid == failed.node.uid);
-    node.flat_map(|node| &node.taints).any(|taint| taint.key == key)
+    let mut volumes = situation.snapshot.volumes_of(situation.set_of(failed.pod.as_str()), &failed.pod);
+    node.flat_map(|node| &node.taints).any(|taint| taint.key == key) || volumes.any(Volume::is_fenced)
 }
 
 fn is_member_fenced(situation: &Situation<'_>, member: &PodName) -> bool {
@@ -303,12 +304,14 @@ fn node_note(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<String
             kubectl("uncordon {}", &[&node])
         ));
     }
-    (!situation.has_failover_manager()).then(|| {
-        format!(
-            "while {pod} is fenced, no other pod can be scheduled on node/{node} either; do not delete the node or tolerate \
-             its taint: {pod} would start as a second primary"
-        )
-    })
+    let has_zone = situation.snapshot.nodes.iter().any(|one| one.meta.uid == failed.node.uid && one.zone().is_some());
+    let risk = if has_zone {
+        String::new()
+    } else {
+        format!("; it has no zone, so do not delete it or tolerate its taint: {pod} would start as a second primary")
+    };
+    (!situation.has_failover_manager())
+        .then(|| format!("while {pod} is fenced, no other pod can be scheduled on node/{node} either{risk}"))
 }
 
 /// The first of the members that are `down` for which the controller waits before it creates the pod of `member`.

@@ -19,7 +19,24 @@ pub(super) fn revert_notes(situation: &Situation<'_>, to: u32) -> Vec<String> {
     owner.into_iter().chain(scalers.map(|finding| finding.message.clone())).collect()
 }
 
-/// Refuses to change a Service that Argo CD, Flux or Helm would revert: clients would be sent to the old primary again.
+/// What Helm does with a selector that differs from its chart. Helm 4 applies on the server, where this program then owns the field.
+pub(super) const HELM_UPGRADE: &str =
+    "the next `helm upgrade` fails halfway (Helm 4), or sends writes to a replica (Helm 3)";
+
+/// The Helm release that a Service belongs to.
+pub(super) fn helm_release(service: &Service) -> Option<&String> {
+    service.meta.annotations.get("meta.helm.sh/release-name")
+}
+
+/// Refuses a switchover that makes a Service differ from its chart. A failover cannot wait for the chart.
+pub(super) fn check_helm(service: &Service) -> Option<Objection> {
+    let measured = format!("service/{} belongs to the Helm release {}", service.meta.name, helm_release(service)?);
+    let rule = format!("with another selector than in the chart, {HELM_UPGRADE}");
+    let objection = Objection::new("gitops", ObjectionKind::Permanent, measured, rule);
+    Some(objection.hint("select the new primary in the chart, or switch back, before the next upgrade").allow("gitops"))
+}
+
+/// Refuses to change a Service that Argo CD or Flux would revert: clients would be sent to the old primary again.
 pub(super) fn check_service_owner(service: &Service) -> Option<Objection> {
     let owner = gitops_owner(&service.meta, "/Service")?;
     let measured = format!("service/{} is managed by {} ({})", service.meta.name, owner.title, owner.by);

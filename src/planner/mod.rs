@@ -58,7 +58,6 @@ use crate::plan::Objection;
 pub const ALLOWED: &[(&str, &str)] = &[
     ("archive", "WAL that is not archived yet delays the shutdown of the primary"),
     ("autoscaler", "an autoscaler may scale the StatefulSet again"),
-    ("clients", "it is unknown how clients reach the primary"),
     (
         "current-volume",
         "the member keeps the volume that it got when its PVC was replaced; its earlier one is retained",

@@ -3,7 +3,6 @@
 use jiff::Timestamp;
 
 use super::Situation;
-use super::promote::check_init_containers;
 use crate::analyze::is_primary_label;
 use crate::model::{ContainerName, Known, Phase, Pod, PodName, REVISION_LABEL};
 use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, RestartCheck, Step, Timeout, Undo, When};
@@ -58,7 +57,9 @@ pub(super) fn replace_pod(
         && !pod.meta.labels.iter().any(|(key, value)| is_primary_label(key, value))
         && !set.claim_templates.is_empty()
         && set.template.ephemeral_volumes.is_empty()
-        && check_init_containers(situation, member).is_none();
+        && (set.keeps_role()
+            || !situation.has_manual_roles()
+            || set.init_writers(&situation.container(pod)?).is_empty());
     // With OrderedReady, the controller creates no pod while another one is not ready.
     let are_ready = situation.report.head.ready == set.replicas;
     let grace_seconds =

@@ -10,14 +10,16 @@ use jiff::Timestamp;
 use self::assemble::assemble_plan;
 use self::candidate::candidate_objections;
 pub use self::repair::repair;
-pub(super) use self::role_reset::{check_init_containers, declare_hint};
-use super::clients::{ClientRouting, plan_failover_routing, plan_routing};
+pub(super) use self::role_reset::{declare_hint, start_script};
+use super::clients::{ClientRouting, check_route, plan_failover_routing, plan_routing};
 use super::failover;
 use super::objections::without_overridden;
 use super::old_primary::{is_safe_restart_recorded, next_restart_backoff, replace_pod};
 use super::{Refusal, Situation};
 use crate::analyze::report::{Rollout, Row};
-use crate::engine::{FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, SwitchoverPath};
+use crate::engine::{
+    FailedPrimary, MemberServer, OTHER_MANAGER, OldPrimary, Promotion, PromotionRequest, SwitchoverPath,
+};
 use crate::model::{Known, Pod, PodName, Probe, Resource, Role, SyncState, Workload};
 use crate::phrase::{kubectl, list};
 use crate::plan::{Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Timeout};
@@ -221,7 +223,7 @@ pub(super) fn plan_parts(situation: &Situation<'_>, to: &PodName, request: &Prom
     let direct = engine_request.candidate.host.clone().unwrap_or_else(|| to.to_string());
     engine_request.verify_host = request.verify_write.then(|| clients.service.clone().unwrap_or(direct));
     let mut promotion = situation.with_answers(|answers| situation.engine.promotion(answers, &engine_request));
-    promotion.objections.extend(role_reset::check_templates(situation, [&engine_request.old_primary.name(), to]));
+    promotion.objections.extend(role_reset::check_roles_last(situation, [&engine_request.old_primary.name(), to]));
     let siblings = engine_request.siblings.iter().map(MemberServer::name).collect();
     Ok(PlanParts {
         old_primary: engine_request.old_primary,
@@ -382,6 +384,7 @@ fn common_objections(situation: &Situation<'_>) -> Vec<Objection> {
 fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Objection> {
     let mut found = common_objections(situation);
     if situation.is_sharded() {
+        found.extend(check_queried(situation));
         let failed_primary = request
             .failover
             .and_then(|_| failover::find_failed_primary(situation, request).ok())
@@ -395,6 +398,11 @@ fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Obje
         let no_primary = Objection::new("peers", ObjectionKind::Permanent, measured, "only a replica can be promoted");
         let default_hint = "to move clients to another member, change the Service or proxy in front of it";
         found.push(no_primary.hint(situation.engine.leader_transfer_hint.unwrap_or(default_hint)));
+        return found;
+    }
+    // Each of these makes all other reasons irrelevant, and their advice wrong.
+    if let Some(decisive) = check_queried(situation).or_else(|| role_reset::check_fixed_roles(situation)) {
+        found.push(decisive);
         return found;
     }
     let from = match request.failover {
@@ -415,6 +423,29 @@ fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Obje
         None => found.extend(check_roles_known(situation, &[])),
     }
     found
+}
+
+/// A member that cannot be queried is not known to be down.
+fn check_queried(situation: &Situation<'_>) -> Option<Objection> {
+    let (pod, obstacle) = situation.topology.members.iter().find_map(|one| Some((&one.pod, one.obstacle.as_ref()?)))?;
+    let measured = format!("{pod} cannot be queried: {obstacle}");
+    Some(Objection::new("notQueried", ObjectionKind::Permanent, measured, "it may be a working primary"))
+}
+
+/// Why the installation allows no other primary than this one, whatever the state of its members is.
+pub(super) fn why_primary_stays(situation: &Situation<'_>, primary: &PodName, allowed: &[String]) -> Option<String> {
+    if !situation.has_manual_roles() {
+        return None;
+    }
+    let others = || situation.report.rows.iter().filter(|row| row.wanted && row.pod != *primary);
+    // Such a manager may promote another member while the primary is down.
+    let has_other_manager = others()
+        .filter_map(|row| plan_parts(situation, &row.pod, &Promote::default()).ok())
+        .any(|parts| parts.promotion.objections.iter().any(|objection| objection.code == OTHER_MANAGER));
+    let by_route = || without_overridden(check_route(situation, situation.pod(primary)?), allowed).into_iter().next();
+    let why = role_reset::check_fixed_roles(situation).or_else(by_route)?;
+    let alternative = why.allow.map(|word| format!(" (--allow {word} switches over nevertheless)")).unwrap_or_default();
+    (others().next().is_some() && !has_other_manager).then(|| why.measured + &alternative)
 }
 
 /// A member with an unknown role may accept writes.

@@ -279,6 +279,10 @@ pub(super) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     if let Some(other) = topology.members.iter().find(differs) {
         return Verdict::broken(format!("{pod} has the data of another cluster than {}", other.pod));
     }
+    if let Some(finding) = topology.finding_about(pod, Code::ReplicaIncomplete) {
+        let is_certain = finding.severity == Severity::Critical;
+        return if is_certain { Verdict::broken(&finding.message) } else { Verdict::not_yet(&finding.message) };
+    }
     let is_joining = |code| {
         matches!(code, Code::MembersChanging | Code::PodWithoutMember | Code::SeparateCluster | Code::TwoPrimaries)
     };

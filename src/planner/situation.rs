@@ -6,13 +6,10 @@ use crate::analyze::report::{Head, PodState, Report, Row};
 use crate::analyze::{AnalysedDatabase, Analysis, Criteria};
 use crate::engine::{self, Engine, ProbeAnswers, RemovalRequest};
 use crate::model::{
-    Claim, ClaimName, ContainerName, Known, NodeName, Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource, Role,
-    Snapshot, Topology, Uid, Volume, Workload, retained_for,
+    Claim, ClaimName, ContainerName, Known, Namespace, NodeName, Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource,
+    Role, Snapshot, Topology, Uid, Volume, Workload, retained_for,
 };
 use crate::plan::{FORMAT, Goal, ObjectRef, Plan, RunId, WorkloadRef};
-
-/// The default grace period of a pod, in seconds.
-const DEFAULT_GRACE_SECONDS: u32 = 30;
 
 /// Additional time for the kubelet to stop a pod after its grace period, in seconds.
 const STOP_MARGIN_SECONDS: u64 = 60;
@@ -161,6 +158,12 @@ impl<'a> Situation<'a> {
         self.engine.restart_note.map(str::to_owned)
     }
 
+    /// The namespace of the database.
+    #[must_use]
+    pub fn namespace(&self) -> &'a Namespace {
+        &self.workload.meta.namespace
+    }
+
     /// Whether all members are ready.
     #[must_use]
     pub fn is_ready(&self) -> bool {
@@ -287,15 +290,9 @@ impl<'a> Situation<'a> {
         RemovalRequest { workload: self.workload, name: member.clone(), container, remaining, throttle: None }
     }
 
-    /// The grace period of its pods, in seconds.
-    pub(super) fn grace_seconds(&self) -> u32 {
-        let seconds = self.workload.template.grace_seconds.and_then(|seconds| u32::try_from(seconds).ok());
-        seconds.unwrap_or(DEFAULT_GRACE_SECONDS)
-    }
-
     /// The timeout for one of its pods to stop, in seconds.
     pub(super) fn pod_stop_seconds(&self) -> u64 {
-        u64::from(self.grace_seconds()) + STOP_MARGIN_SECONDS
+        u64::from(self.workload.grace_seconds()) + STOP_MARGIN_SECONDS
     }
 
     /// The same database, analysed from one of its StatefulSets.

@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal};
 
 use console::Term;
-use dialoguer::{Confirm, Input, Select};
+use dialoguer::{Input, Select};
 
 use super::Ui;
 use crate::view::text;
@@ -18,71 +18,85 @@ impl Drop for CursorGuard {
     }
 }
 
-/// Columns for the suffix of a question: ` [y/N] yes`, and the cursor.
-const SUFFIX_COLUMNS: usize = 11;
+/// Columns for the end of a question: `: yes`, and the cursor.
+const ANSWER_COLUMNS: usize = 6;
 
 impl Ui {
-    /// Prints a question except for its last line, and returns that: dialoguer redraws a prompt by erasing one line.
-    fn begin_question(&self, question: &str) -> String {
-        let width = self.stderr_screen().width.unwrap_or(usize::MAX).saturating_sub(SUFFIX_COLUMNS);
+    /// Lets the user choose an item; the first is the default. `None` for Escape and Ctrl-C.
+    ///
+    /// # Errors
+    /// When there is no terminal, or it fails.
+    pub fn choose(&self, question: &str, items: &[String]) -> io::Result<Option<usize>> {
+        let items: Vec<_> = items.iter().map(|item| text::clean(item).into_owned()).collect();
+        let menu =
+            |line, terminal: &Term| Select::new().with_prompt(line).items(&items).default(0).interact_on_opt(terminal);
+        Ok(self.ask(question, menu)?.flatten())
+    }
+
+    /// Asks the user to type a word. `None` for Ctrl-C.
+    ///
+    /// # Errors
+    /// When there is no terminal, or it fails.
+    pub fn prompt_text(&self, question: &str) -> io::Result<Option<String>> {
+        self.ask(question, |line, terminal| {
+            // The word may be as long as the name of a PV, so it gets its own line.
+            self.print_stderr(&format!("{line}\n"));
+            read_line("name".to_owned(), terminal)
+        })
+    }
+
+    /// Asks for confirmation. Only a whole line `y` or `yes` confirms: `dialoguer::Confirm` would take the y in "not yet".
+    ///
+    /// # Errors
+    /// When there is no terminal, or it fails.
+    pub fn confirm(&self, question: &str) -> io::Result<bool> {
+        let answer = self.ask(&format!("{question} [y/N]"), read_line)?;
+        Ok(answer.is_some_and(|answer| ["y", "yes"].contains(&answer.to_lowercase().as_str())))
+    }
+
+    /// Whether there is a terminal for questions and their answers.
+    #[must_use]
+    pub fn can_ask(&self) -> bool {
+        self.err_is_terminal && io::stdin().is_terminal()
+    }
+
+    /// Prints a question except for its last line, and passes that to `read`: dialoguer redraws a prompt by erasing one line.
+    fn ask<T>(
+        &self,
+        question: &str,
+        read: impl FnOnce(String, &Term) -> dialoguer::Result<T>,
+    ) -> io::Result<Option<T>> {
+        discard_pending_input()?;
+        let width = self.stderr_screen().width.unwrap_or(usize::MAX).saturating_sub(ANSWER_COLUMNS);
         let mut lines = text::wrap(&text::clean(question), width, width);
         let last = lines.pop().unwrap_or_default();
         for line in lines {
             self.print_stderr(&format!("{line}\n"));
         }
-        last
-    }
-
-    /// Lets the user choose an item; the first is the default. `None` without a terminal and for Ctrl-C.
-    ///
-    /// # Errors
-    /// When the terminal fails.
-    pub fn choose(&self, question: &str, items: &[String]) -> io::Result<Option<usize>> {
-        if !self.err_is_terminal || !io::stdin().is_terminal() {
-            return Ok(None);
-        }
         let guard = CursorGuard(Term::stderr());
-        let items: Vec<_> = items.iter().map(|item| text::clean(item).into_owned()).collect();
-        let question = self.begin_question(question);
-        match Select::new().with_prompt(question).items(&items).default(0).interact_on_opt(&guard.0) {
-            Ok(chosen) => Ok(chosen),
+        match read(last, &guard.0) {
+            Ok(answer) => Ok(Some(answer)),
             Err(dialoguer::Error::IO(error)) if error.kind() == io::ErrorKind::Interrupted => Ok(None),
             Err(dialoguer::Error::IO(error)) => Err(error),
         }
     }
+}
 
-    /// Asks the user to type a word. `None` without a terminal and for Ctrl-C.
-    ///
-    /// # Errors
-    /// When the terminal fails.
-    pub fn prompt_text(&self, question: &str) -> io::Result<Option<String>> {
-        if !self.err_is_terminal || !io::stdin().is_terminal() {
-            return Ok(None);
-        }
-        let guard = CursorGuard(Term::stderr());
-        // The word may be as long as the name of a PV, so it gets its own line.
-        self.print_stderr(&(self.begin_question(question) + "\n"));
-        match Input::<String>::new().with_prompt("name").allow_empty(true).interact_on(&guard.0) {
-            Ok(typed) => Ok(Some(typed.trim().to_owned())),
-            Err(dialoguer::Error::IO(error)) if error.kind() == io::ErrorKind::Interrupted => Ok(None),
-            Err(dialoguer::Error::IO(error)) => Err(error),
-        }
-    }
+fn read_line(prompt: String, terminal: &Term) -> dialoguer::Result<String> {
+    let line = Input::<String>::new().with_prompt(prompt).allow_empty(true).interact_text_on(terminal)?;
+    Ok(line.trim().to_owned())
+}
 
-    /// Asks for confirmation; the default is no, and Enter is required. `None` without a terminal; Ctrl-C means no.
-    ///
-    /// # Errors
-    /// When the terminal fails.
-    pub fn confirm(&self, question: &str) -> io::Result<Option<bool>> {
-        if !self.err_is_terminal || !io::stdin().is_terminal() {
-            return Ok(None);
-        }
-        let guard = CursorGuard(Term::stderr());
-        let question = self.begin_question(question);
-        match Confirm::new().with_prompt(question).default(false).wait_for_newline(true).interact_on_opt(&guard.0) {
-            Ok(answer) => Ok(Some(answer.unwrap_or(false))),
-            Err(dialoguer::Error::IO(error)) if error.kind() == io::ErrorKind::Interrupted => Ok(Some(false)),
-            Err(dialoguer::Error::IO(error)) => Err(error),
-        }
+/// Input from before a question is no answer to it.
+#[cfg(unix)]
+fn discard_pending_input() -> io::Result<()> {
+    Ok(rustix::termios::tcflush(io::stdin(), rustix::termios::QueueSelector::IFlush)?)
+}
+
+#[cfg(windows)]
+fn discard_pending_input() -> io::Result<()> {
+    while crossterm::event::poll(std::time::Duration::ZERO)? {
+        crossterm::event::read()?;
     }
+    Ok(())
 }

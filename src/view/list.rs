@@ -86,8 +86,7 @@ impl Line {
     }
 
     /// The severity of the worst finding.
-    #[must_use]
-    pub fn worst(&self) -> Option<Severity> {
+    fn worst(&self) -> Option<Severity> {
         let Findings { critical, warnings, notes, .. } = self.findings;
         [(critical, Severity::Critical), (warnings, Severity::Warning), (notes, Severity::Note)]
             .into_iter()

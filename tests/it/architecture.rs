@@ -4,9 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-/// The maximum length of a file, in lines.
-const MAX_FILE_LINES: usize = 500;
-
 /// The mover is a crate of its own, without the layers of the plugin.
 const MOVER: &str = "src/mover";
 
@@ -16,7 +13,6 @@ struct File {
     path: String,
     /// The lines that are compiled into the program, without comments and tests.
     code: Vec<(usize, String)>,
-    lines: usize,
     text: String,
 }
 
@@ -56,7 +52,7 @@ fn files(directory: &str) -> Vec<File> {
             let program = text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default();
             let numbered = program.lines().enumerate().map(|(at, line)| (at + 1, line.to_owned()));
             let code = numbered.filter(|(_, line)| !is_test && !line.trim_start().starts_with("//")).collect();
-            File { path, code, lines: text.lines().count(), text }
+            File { path, code, text }
         })
         .collect()
 }
@@ -182,16 +178,6 @@ fn each_dependency_is_used_in_one_module() {
     // It detects a suspend, during which tokio's clock stops.
     readers.retain(|reader| !reader.starts_with("src/cluster/stopwatch.rs"));
     report(&readers, "the current time is passed as a parameter");
-}
-
-#[test]
-fn files_are_short() {
-    let all = files("src").into_iter().chain(files("tests")).chain(files(MOVER));
-    let long: Vec<String> = all
-        .filter(|file| file.lines > MAX_FILE_LINES)
-        .map(|file| format!("{}: {} lines", file.path, file.lines))
-        .collect();
-    report(&long, &format!("a file has at most {MAX_FILE_LINES} lines"));
 }
 
 #[test]

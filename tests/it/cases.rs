@@ -90,8 +90,10 @@ fn faults(case: &Case, reports: &[Value]) -> Vec<String> {
     let mut require = |holds: bool, fault: String| faults.extend((!holds).then_some(fault));
     let found: Vec<String> = causes.iter().map(|cause| id(cause)).collect();
     require(found == expected, format!("found {found:?}"));
-    require(code == if has_problem { 8 } else { 0 }, format!("exit code {code}"));
-    for text in case.expected("never").into_iter().chain(["the effect of its command is unknown"]) {
+    // A member that is still starting is no problem, but fails the check, too.
+    let is_up = reports.iter().all(|report| report["head"]["ready"] == report["head"]["replicas"]);
+    require(code == if has_problem || !is_up { 8 } else { 0 }, format!("exit code {code}"));
+    for text in case.expected("never").into_iter().chain(["the effect of its command is unknown", "--allow"]) {
         require(!screen.contains(text), format!("untrue: {text}"));
     }
     let first = causes.first().map(ToString::to_string).unwrap_or_default().replace(" --context prod", "");

@@ -90,7 +90,14 @@ fn add_related_objects(snapshot: &mut Snapshot, name: &str) {
 
 fn output(pod: &str, id: &str, answer: Answer) -> ProbeOutput {
     let uid = format!("u{}", pod.rsplit('-').next().unwrap());
-    ProbeOutput { namespace: "shop".into(), pod: pod.into(), pod_uid: uid.as_str().into(), id: id.to_owned(), answer }
+    ProbeOutput {
+        obstacle: None,
+        namespace: "shop".into(),
+        pod: pod.into(),
+        pod_uid: uid.as_str().into(),
+        id: id.to_owned(),
+        answer,
+    }
 }
 
 fn successful_answer(text: &str) -> Answer {

@@ -15,6 +15,7 @@ mod failover;
 mod failover_faults;
 mod galera;
 mod kafka;
+mod layouts;
 mod migrate;
 mod migrate_after;
 mod migrate_faults;

@@ -125,7 +125,7 @@ fn switchovers_migration_and_scale_down_of_mysql_lose_no_data() {
     status_is_correct(MYSQL, &namespace);
     let read = |pod: &str| MYSQL.sql(&namespace, pod, "CHECKSUM TABLE shop.kept");
     a_primary_is_migrated(&namespace, "my", &read);
-    restart(&namespace, "my", &["my", "--allow", "role-reset"]);
+    restart(&namespace, "my", &["my"]);
     namespace.changes(&["promote", "my", "--to", "0", "--yes"]);
     rebuild(&namespace, "my-2", &["--allow", "self-join,own-writes,diverged"]);
     assert_eq!(read("my-2"), read("my-0"));

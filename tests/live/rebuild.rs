@@ -140,7 +140,7 @@ fn the_last_copy_is_kept_if_the_master_loses_its_volume_during_a_migration() {
     let _uncordoned = source.uncordoned_at_end();
     namespace.exec("redis-1", &["sed", "-i", "/^replicaof/d", "/data/redis.conf"]).ok();
     for command in ["migrate", "restart"] {
-        namespace.refuses(&[command, "redis-1"], &["CONFIG REWRITE", "role-reset"]);
+        namespace.refuses(&[command, "redis-1"], &["has no replicaof", "role-reset"]);
     }
     redis_cli(&namespace, "redis-1", "CONFIG REWRITE");
     proves("a replica whose role is only in memory is not stopped");
@@ -153,7 +153,7 @@ fn the_last_copy_is_kept_if_the_master_loses_its_volume_during_a_migration() {
     namespace.kubectl(&["delete", "pod", "redis-1", "--ignore-not-found"]).ok();
     namespace.until_found("redis", "primary-restarts-empty");
     namespace.refuses(&["undo", "redis", "--take-over"], &["the only copy"]);
-    namespace.refuses(&["rebuild", "redis-1", "--dry-run"], &["may have started empty", "diverged"]);
+    assert_eq!(namespace.stateful(&["rebuild", "redis-1", "--dry-run"]).code, 6, "the migration is unfinished");
     namespace.changes(&["resume", "redis", "--take-over", "--yes"]);
     namespace.until_found("redis", "volume-last-copy");
     namespace.refuses(&["migrate", "redis-1", "--finish"], &["the only copy", "--allow diverged"]);

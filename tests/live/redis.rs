@@ -112,6 +112,11 @@ fn switchovers_migration_and_scale_down_of_redis_lose_no_data() {
     namespace.changes(&["promote", "redis", "--to", "0", "--yes"]);
     namespace.until("redis", "redis-0 as the master", healthy("redis"));
     switches_over(&namespace);
+    for pod in ["redis-0", "redis-1", "redis-2"] {
+        let saved = namespace.exec(pod, &["cat", "/data/redis.conf"]).ok();
+        assert!(!saved.contains("not-a-secret") && !saved.contains("user default"), "{pod}: {saved}");
+    }
+    proves("no switchover has saved a password, which would win over a new one");
     unsuitable_candidates_are_refused(&namespace);
     a_replica_is_removed_and_added_again(&namespace);
     two_masters_and_a_rejected_password_are_found(&namespace);

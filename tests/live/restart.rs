@@ -57,7 +57,8 @@ fn postgresql_is_restarted_and_updated_with_one_switchover_each() {
 fn mariadb_and_redis_are_restarted_and_rebuilt_without_losing_a_write() {
     for (engine, set) in [(REDIS, "redis"), (MARIADB, "maria")] {
         let db = Database::start(engine, "restart");
-        db.namespace.refuses(&["restart", set], &["its container has its own command"]);
+        db.kubectl("annotate statefulset SET kubectl-stateful.io/keeps-role-");
+        db.namespace.refuses(&["restart", set], &["has its own command"]);
         db.kubectl("annotate statefulset SET kubectl-stateful.io/keeps-role=true");
         restart(&db.namespace, set, &[set]);
         if set == "maria" {

@@ -21,7 +21,7 @@ fn an_init_container_that_could_reset_the_role_must_be_declared_harmless() {
     scene.patch("statefulsets/db", json!({"metadata": {"annotations": null}}));
     let refused = dry_run(&scene, &[]).expect_exit(4);
     assert!(refused.contains("init container clone writes to volume data"), "{refused:?}");
-    dry_run(&scene, &["--allow", "role-reset"]).expect_exit(0);
+    assert!(!refused.contains("--allow"), "{refused:?}");
     scene.exec(|_, call| postgres_answer(call, &[0]));
     dry_run(&scene, &["--failover"]).expect_exit(4);
     let annotate = "kubectl annotate statefulset db -n shop kubectl-stateful.io/keeps-role=true";
@@ -85,7 +85,7 @@ fn a_failover_reports_when_writes_resume_and_redirects_clients_again_after_its_p
 /// The objects of a manifest whose StatefulSet `name` is called db, as in the recordings.
 fn renamed_to_db(manifest: &str, name: &str) -> Scene {
     let rename = |text: String, place: &str| text.replace(&place.replace("db", name), place);
-    on_three_nodes(&["db-", ": db}", ": db,", "Name: db"].into_iter().fold(manifest.to_owned(), rename))
+    on_three_nodes(&["db-", ": db}", ": db,", "Name: db", "  name: db\n"].into_iter().fold(manifest.to_owned(), rename))
 }
 
 /// Root can write to a replica of MariaDB.
@@ -326,6 +326,7 @@ fn redis_without_a_master_can_be_repaired_by_discarding_the_data_of_the_others()
 #[test]
 fn a_replica_is_not_safe_to_stop_if_its_template_may_restore_the_earlier_roles() {
     let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
+    scene.patch("statefulsets/redis", json!({"metadata": {"annotations": null}}));
     scene.exec(|_, call| prints(redis_state(call, &[1])));
     let may_reset = || scene.status("redis")["rows"][0].to_string().contains("roleReset");
     assert!(!may_reset());

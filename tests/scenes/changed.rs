@@ -12,12 +12,12 @@ const SCALE_DOWN: [&str; 6] = ["scale-down", "q", "--by", "1", "--allow", "no-dr
 fn outdated_plan_must_be_confirmed_again() {
     let scene = Scene::new("q", "busybox:1.37", 3);
     let running = scene.start_on_terminal(&SCALE_DOWN);
-    running.wait_for_text("run this step on statefulset/q in namespace shop?");
+    running.wait_for_text("run this step on statefulset/q in namespace shop,");
     scene.patch("statefulsets/q", json!({"spec": {"replicas": 4}}));
     running.send_keys("y\r");
     running.wait_for_text("replicas is 4, not 3");
     running.wait_for_text("step \"scale from 4 to 3 replicas\"");
-    running.wait_for_text("run these 2 steps on statefulset/q in namespace shop?");
+    running.wait_for_text("run these 2 steps on statefulset/q in namespace shop,");
 
     // A deleted pod is created again.
     scene.cluster(|cluster| cluster.remove("pods/q-2"));

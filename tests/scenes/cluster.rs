@@ -140,6 +140,8 @@ pub(crate) struct Cluster {
     pub(crate) pvc_races: usize,
     /// The data on the PVs.
     pub(crate) disks: Disks,
+    /// The pods whose server has got a command to shut down.
+    pub(crate) shutdowns: Vec<String>,
     objects: BTreeMap<String, Value>,
     changes: u64,
     /// The number of changes and the quota when the controllers acted last.
@@ -156,6 +158,7 @@ impl Cluster {
             spreads_pods: false,
             pvc_races: usize::MAX,
             disks: Disks::default(),
+            shutdowns: Vec::new(),
             objects: BTreeMap::new(),
             changes: 0,
             reconciled: None,

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::exec::{exits, fails, prints};
+use crate::exec::{exits, fails, prints, unreachable};
 use crate::recorded;
 use crate::scene::Scene;
 
@@ -14,8 +14,9 @@ fn messages(scene: &Scene, severity: &str) -> Vec<String> {
 }
 
 #[track_caller]
-fn assert_healthy_but_unsafe(scene: &Scene) {
-    scene.run(&["status", "db", "--check"]).expect_exit(0);
+fn assert_unexamined_and_unsafe(scene: &Scene) {
+    assert_eq!([messages(scene, "critical"), messages(scene, "warning")].concat(), [""; 0]);
+    scene.run(&["status", "db", "--check"]).expect_exit(8);
     let is_safe = |row: &Value| row["safe"]["answer"] == "yes";
     assert!(!scene.status("db")["rows"].as_array().unwrap().iter().any(is_safe));
     scene.run(&["scale-down", "db", "--by", "1", "--unverified", "--yes"]).expect_exit(4);
@@ -39,7 +40,7 @@ fn missing_credentials_are_one_note_for_the_database() {
         scene.exec(|_, _| exits(77, "the error of the client"));
         let note = format!("no credentials for {title} in container main: roles unknown");
         assert!(messages(&scene, "note").contains(&note), "{:?}", messages(&scene, "note"));
-        assert_healthy_but_unsafe(&scene);
+        assert_unexamined_and_unsafe(&scene);
     }
     let scene = three("mysql:9");
     scene.add_stateful_set("db-read", "mysql:9", 1);
@@ -72,7 +73,7 @@ fn a_master_without_credentials_is_a_note_only_while_its_replicas_are_connected(
         scene
     };
     let scene = with_link("link_status:up");
-    assert_healthy_but_unsafe(&scene);
+    assert_unexamined_and_unsafe(&scene);
     scene.run(&["promote", "db", "--failover", "--to", "1", "--accept-loss", "any", "--yes"]).expect_exit(4);
     assert!(messages(&with_link("link_status:down"), "critical").concat().contains("has no known primary"));
 }
@@ -93,8 +94,28 @@ fn a_system_with_only_the_port_of_an_engine_and_without_its_client_is_generic() 
     let engine = &scene.status("db")["head"]["engine"];
     assert_eq!(engine["engine"], "generic");
     assert_eq!(engine["by"], "port 5432, but no client of PostgreSQL in the container");
-    assert_healthy_but_unsafe(&scene);
+    assert_unexamined_and_unsafe(&scene);
     scene.patch("statefulsets/db", json!({"metadata": {"annotations": {"kubectl-stateful.io/engine": "generic"}}}));
     scene.run(&["scale-down", "db", "--by", "1", "--allow", "no-drain", "--dry-run"]).expect_exit(0);
     without_client("postgres:17").run(&["status", "db", "--check"]).expect_exit(8);
+}
+
+#[test]
+fn an_image_without_a_program_is_not_taken_for_a_failed_database() {
+    let missing = [
+        ("sh", Some(unreachable(r#"exec: "sh": executable file not found in $PATH"#))),
+        // A shell continues after a program that it has not found.
+        ("grep", exits(0, "kubectl-stateful: 9: eval: grep: not found")),
+    ];
+    for (program, answer) in missing {
+        let scene = three("redis:7");
+        scene.exec(move |_, _| answer.clone());
+        let named = format!("container main has no {program}");
+        assert!(messages(&scene, "note").contains(&format!("{named}: roles unknown")));
+        assert_unexamined_and_unsafe(&scene);
+        for flags in [&["--dry-run"][..], &["--failover", "--expected-primary", "0", "--dry-run"]] {
+            let refused = scene.run(&[&["promote", "db"], flags].concat()).expect_exit(4);
+            assert!(refused.contains(&named) && !refused.contains("fail over"), "{refused:?}");
+        }
+    }
 }

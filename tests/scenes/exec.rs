@@ -34,6 +34,11 @@ impl Call {
         self.argv.iter().skip(script.map_or(0, |at| at + 1)).map(String::as_str).collect()
     }
 
+    /// Whether it makes the server of an evicted pod stop cleanly.
+    pub(crate) fn is_shutdown(&self) -> bool {
+        self.argv.get(2).is_some_and(|script| script.contains("stopping*) kill -INT"))
+    }
+
     /// Returns the ordinal of the pod.
     pub(crate) fn ordinal(&self) -> usize {
         self.pod.rsplit('-').next().and_then(|ordinal| ordinal.parse().ok()).expect("a pod of a StatefulSet")
@@ -60,9 +65,11 @@ pub(crate) fn fails(stderr: &str) -> Option<Answer> {
     exits(1, stderr)
 }
 
-/// Fails with this exit code and this output on stderr.
-#[expect(clippy::unnecessary_wraps, reason = "`None` stands for an unexpected command")]
+/// Ends with this exit code and this output on stderr.
 pub(crate) fn exits(code: u8, stderr: &str) -> Option<Answer> {
+    if code == 0 {
+        return Some(Answer { stderr: stderr.to_owned(), ..prints("")? });
+    }
     let status = json!({
         "status": "Failure", "reason": "NonZeroExitCode", "message": format!("command terminated with exit code {code}"),
         "details": {"causes": [{"reason": "ExitCode", "message": code.to_string()}]},

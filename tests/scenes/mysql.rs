@@ -96,3 +96,34 @@ fn a_read_only_server_without_a_source_may_restart_as_a_primary() {
     let row = scene.status("db")["rows"][1].to_string();
     assert!(row.contains("detached") && row.contains("may restart as a second primary"), "{row}");
 }
+
+/// db-1 has replayed the binary log on an empty volume, and skipped what it had written as the primary.
+#[test]
+fn a_replica_that_has_skipped_its_own_transactions_is_not_in_sync_and_no_candidate() {
+    let mariadb = |ordinal: usize, state: String| {
+        let logged = if ordinal == 1 { "0-100-3" } else { "0-101-2,0-100-3" };
+        state.replace("\ngtid_current_pos\t", &format!("\ngtid_binlog_state\t{logged}\ngtid_current_pos\t"))
+    };
+    let mysql = |ordinal: usize, state: String| {
+        let earlier = if ordinal == 1 { String::new() } else { format!("{OTHER_SERVER}:1-57,") };
+        state.replace("\ngtid_executed\t", &format!("\ngtid_executed\t{earlier}"))
+    };
+    let families = [("mariadb", "10.11.18", mariadb as fn(usize, String) -> String), ("mysql", "9.7.4", mysql)];
+    for (family, version, change) in families {
+        let scene = Scene::new("db", &format!("{family}:{version}"), 3);
+        scene.add(
+            "services",
+            serde_json::json!({"metadata": {"name": "db"}, "spec": {"clusterIP": "None", "selector": {"app": "db"}}}),
+        );
+        crate::routes::add_write_service(&scene, "db-0");
+        scene.exec(move |_, call| {
+            prints(change(call.ordinal(), recorded(&format!("{family}/{version}/healthy-{}.txt", call.pod))))
+        });
+        let report = scene.status("db");
+        assert_eq!(crate::report::finding(&report, "replica-incomplete")["subject"], "pod/db-1");
+        assert!(report["rows"][1]["lag"]["bytes"]["unknown"].is_string(), "{report}");
+        let refused = scene.run(&["promote", "db", "--to", "1", "--dry-run"]).expect_exit(4);
+        assert!(refused.contains("pod/db-1 has skipped transactions"), "{refused:?}");
+        assert!(scene.run(&["restart", "db", "--dry-run"]).expect_exit(4).contains("has skipped transactions"));
+    }
+}

@@ -279,8 +279,16 @@ fn no_pod_is_safe_to_stop_without_exec() {
         assert!(why.contains("forbidden: create pods/exec"), "{why}");
         assert_eq!(row["safe"]["answer"], "unknown", "{}", short(&report));
     }
-    let failed = finding(&report, "probe-failed")["message"].as_str().unwrap();
-    assert!(failed.contains("db-0 to db-2") || failed.contains("db-0, db-1 and db-2"), "one finding: {failed}");
+    assert_eq!(finding(&report, "not-read")["message"], "missing permission to create pods/exec: roles unknown");
+    assert!(!report.to_string().contains("--failover"), "{}", short(&report));
+    for command in [&["promote", "db"][..], &["promote", "db", "--failover"], &["restart", "db"], &["migrate", "db-1"]]
+    {
+        let output = scene.run(&[command, &["--dry-run"]].concat()).expect_exit(7);
+        assert!(
+            output.contains("missing permission to create pods/exec") && !output.contains("fail over"),
+            "{output:?}"
+        );
+    }
 }
 
 #[test]

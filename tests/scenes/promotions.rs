@@ -7,6 +7,7 @@ use crate::fault::{Fault, When};
 use crate::interruptions::{FINALIZER_MESSAGE, add_finalizer, remove_finalizer};
 use crate::postgres::{on_three_nodes, postgres};
 use crate::recorded;
+use crate::routes::add_write_service;
 use crate::scene::Scene;
 
 /// The result of a command in PostgreSQL. Changes succeed without an effect, and the slots that a switchover needs exist.
@@ -77,6 +78,7 @@ fn no_undo_restores_a_primary_while_another_role_is_unknown() {
 #[test]
 fn a_resumed_switchover_does_not_stop_the_primary_if_another_user_has_promoted_the_candidate() {
     let scene = Scene::new("db", "mysql:9.7.4", 3);
+    add_write_service(&scene, "db-0");
     scene
         .add("services", json!({"metadata": {"name": "db"}, "spec": {"clusterIP": "None", "selector": {"app": "db"}}}));
     let answer = |promoted: usize| {
@@ -132,7 +134,7 @@ fn a_resumed_failover_does_not_take_a_deleted_pod_for_a_second_measurement() {
         journals.matches("began").count() == 2
     };
     let scene = (4..20).map(killed).find(is_journaled).unwrap();
-    assert_eq!(scene.changes().len(), 1, "only the taint was sent");
+    assert_eq!(scene.changes().len(), 2, "only the taint and the label were sent");
     scene.cluster(|cluster| cluster.delete_pod_permanently("db", 0));
     let output = scene.run(&["resume", "db", "--yes", "--timeout", "5s"]).expect_exit(5);
     assert!(
@@ -143,7 +145,7 @@ fn a_resumed_failover_does_not_take_a_deleted_pod_for_a_second_measurement() {
 
 #[test]
 fn roles_are_checked_again_after_the_prompt() {
-    for (command, question) in [("undo", "on statefulset/db in namespace shop?"), ("resume", "continue the run")] {
+    for (command, question) in [("undo", "on statefulset/db in namespace shop,"), ("resume", "continue the run")] {
         let scene = postgres();
         scene.exec(|_, call| postgres_answer(call, &[]));
         kill_at(&scene, &["promote", "db", "--to", "1", "--wait-for-restart", "always", "--yes"], "db-0 is stopping");
@@ -260,9 +262,13 @@ pub(crate) fn redis_state(call: &Call, masters: &[usize]) -> String {
 #[test]
 fn no_switchover_while_sentinels_outside_the_database_monitor_it() {
     let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
-    scene.exec(|_, call| prints(redis_state(call, &[0]).replace("== end", "== sentinels\n3\n== end")));
+    scene.exec(|_, call| prints(redis_state(call, &[0]).replace("== sentinels\n0", "== sentinels\n3")));
     let refused = scene.run(&["promote", "redis", "--to", "1", "--dry-run"]).expect_exit(4);
     assert!(refused.contains("sentinels outside the pods of this database monitor redis-0"), "{refused:?}");
+
+    scene.exec(|_, call| prints(redis_state(call, &[0]).replace("== sentinels\n0", "== sentinels")));
+    let refused = scene.run(&["promote", "redis", "--to", "1", "--dry-run"]).expect_exit(4);
+    assert!(refused.contains("it is unknown whether sentinels monitor redis-0"), "{refused:?}");
 }
 
 #[test]
@@ -344,6 +350,7 @@ fn an_old_master_is_not_released_while_a_service_sends_writes_to_it() {
 #[test]
 fn an_automatic_undo_does_not_restore_a_primary_while_a_replica_is_writable() {
     let scene = Scene::new("db", "mysql:9.7.4", 3);
+    add_write_service(&scene, "db-0");
     scene
         .add("services", json!({"metadata": {"name": "db"}, "spec": {"clusterIP": "None", "selector": {"app": "db"}}}));
     let mut is_fenced = false;
@@ -387,6 +394,7 @@ fn a_master_without_persistence_is_migrated_only_after_a_switchover() {
 #[test]
 fn neither_a_script_in_the_arguments_nor_the_running_settings_prove_how_redis_restarts() {
     let scene = on_three_nodes(&include_str!("../cluster/workloads/redis.yaml").replace("command:", "args:"));
+    scene.patch("statefulsets/redis", json!({"metadata": {"annotations": null}}));
     scene.exec(|_, call| {
         let state = recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod));
         prints(state.replace("10.102.131.9", "10.0.0.2").replace("10.102.129.9", "10.0.0.3"))

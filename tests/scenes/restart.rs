@@ -276,7 +276,7 @@ fn a_primary_restarts_without_a_switchover_only_with_an_override() {
     let scene = postgres();
     scene.patch("statefulsets/db", json!({"metadata": {"annotations": {"kubectl-stateful.io/keeps-role": null}}}));
     let refused = scene.run(&["restart", "db", "--yes"]).expect_exit(4);
-    assert!(refused.contains("--allow role-reset") && refused.contains("--allow downtime"), "{refused:?}");
+    assert!(refused.contains("keeps-role=true") && refused.contains("--allow downtime"), "{refused:?}");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::report::{finding, row, short, suggestion};
+use crate::report::{finding, row, short};
 use crate::scene::Scene;
 
 /// A StatefulSet with two pods of its first revision, and a second one that no pod has yet.
@@ -18,11 +18,12 @@ fn replace(scene: &Scene, pod: &str) {
     scene.cluster(|cluster| cluster.remove(&format!("pods/{pod}")));
 }
 
-/// Runs the suggested rollout. Two members of an unknown engine need overrides, so it is suggested as a dry run.
+/// Runs the rollout. Two members of an unknown engine need overrides, so the finding names it without a command.
 fn run_confirmed(scene: &Scene, finding: &Value) {
-    assert!(suggestion(finding).starts_with("kubectl stateful rollout q "), "{finding}");
+    assert!(finding.to_string().contains("`rollout` refuses that without an override"), "{finding}");
+    assert!(!finding.to_string().contains("--allow"), "{finding}");
     // The scene has no revisions, so the new template may have other mounts.
-    scene.shell(&suggestion(finding).replace("--dry-run", "--yes --allow role-reset")).expect_exit(0);
+    scene.run(&["rollout", "q", "--yes", "--allow", "downtime,role-reset,unknown-role"]).expect_exit(0);
 }
 
 fn is_complete(report: &Value) -> bool {
@@ -30,7 +31,6 @@ fn is_complete(report: &Value) -> bool {
 }
 
 #[test]
-#[ignore = "needs kubectl"]
 fn broken_pod_is_replaced_after_the_template_was_corrected() {
     let scene = pending_rollout(&json!({"type": "RollingUpdate"}));
     replace(&scene, "q-1");
@@ -60,7 +60,6 @@ fn broken_pod_is_replaced_after_the_template_was_corrected() {
 }
 
 #[test]
-#[ignore = "needs kubectl"]
 fn forgotten_partition_is_reported_with_the_command_that_continues_the_rollout() {
     let scene = pending_rollout(&json!({"type": "RollingUpdate", "rollingUpdate": {"partition": 1}}));
     replace(&scene, "q-1");

@@ -214,3 +214,16 @@ fn a_sentinel_that_cannot_reach_the_master_is_reported() {
     let output = scene.run(&["status", "node", "--check"]).expect_exit(8);
     assert!(output.contains("node-2 has a sentinel that reports node-0 as down, although it responds"), "{output:?}");
 }
+
+#[test]
+fn sentinels_of_earlier_pods_are_reported_if_they_prevent_a_failover() {
+    let scene = healthy(|_, state| {
+        let stale = |host| format!("name\n{host}\nip\n{host}\nport\n26379\nflags\ns_down,sentinel\n");
+        state.replace(
+            "== sentinels mymaster\n",
+            &format!("== sentinels mymaster\n{}{}", stale("10.9.0.1"), stale("10.9.0.2")),
+        )
+    });
+    let output = scene.run(&["status", "node", "--check"]).expect_exit(8);
+    assert!(output.contains("2 of 5 no longer exist") && output.contains("SENTINEL RESET"), "{output:?}");
+}

@@ -20,7 +20,7 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
 use super::cluster::{ApiError, Cluster};
 use super::discovery;
-use super::exec::{Answer, Call, PROTOCOL, respond, restore_command, unreachable};
+use super::exec::{Answer, Call, PROTOCOL, prints, respond, restore_command, unreachable};
 use super::fault::{FaultResponse, KillCondition, PlannedFault};
 use super::request::{ApiRequest, Permission, Target};
 
@@ -236,6 +236,11 @@ impl ServerState {
         }
         let (argv, stdin) = restore_command(request.parameters("command"), stdin);
         let call = Call { pod, container: request.parameters("container").concat(), argv, stdin };
+        // The program ignores the result of a shutdown, and its pod may be gone.
+        if call.is_shutdown() {
+            self.cluster.shutdowns.push(call.pod);
+            return prints("");
+        }
         let answer = (self.exec)(&mut self.cluster, &call);
         if answer.is_none() {
             self.unexpected.push(format!("command {:?} in {} with input {:?}", call.args(), call.pod, call.stdin));

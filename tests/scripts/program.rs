@@ -40,6 +40,7 @@ impl StatefulSet {
         let (meta, id) = (&self.models[ordinal].meta, probe.id.to_owned());
         let running = self.pods[ordinal].spawn(&probe.argv, PROBE_TIMEOUT_SECONDS);
         move || ProbeOutput {
+            obstacle: None,
             namespace: meta.namespace.clone(),
             pod: meta.name.as_str().into(),
             pod_uid: meta.uid.clone(),
@@ -120,12 +121,12 @@ impl StatefulSet {
         OldPrimary::Failed(failed)
     }
 
-    /// Waits until the switchover from the first member to the second is refused with an objection that `allow` overrides. Returns its reason.
+    /// Waits until the switchover from the first member to the second is refused with an objection that has this code or override. Returns its reason.
     #[track_caller]
-    pub(crate) fn refusal(&self, allow: &str) -> String {
+    pub(crate) fn refusal(&self, word: &str) -> String {
         eventually("a refusal", || {
             let objections = self.promotion(0, 1, OldPrimary::Healthy(self.server(0)), SwitchoverPath::Auto).objections;
-            let found = objections.iter().find(|objection| objection.allow == Some(allow));
+            let found = objections.iter().find(|objection| objection.code == word || objection.allow == Some(word));
             found.map(|objection| objection.measured.clone()).ok_or_else(|| format!("{objections:?}"))
         })
     }

@@ -18,6 +18,7 @@ fn slot(pod: &str, active: bool, retained: u64) -> Slot {
 
 fn failed(pod: &str, why: &str) -> ProbeOutput {
     ProbeOutput {
+        obstacle: None,
         namespace: "shop".into(),
         pod: pod.into(),
         pod_uid: format!("uid-{pod}").into(),

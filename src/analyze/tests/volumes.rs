@@ -297,10 +297,7 @@ fn a_volume_retained_by_a_migration_is_only_a_note() {
     });
     let finding = cluster.finding(Code::VolumeRetained);
     assert_eq!(finding.severity, Severity::Note);
-    assert_eq!(
-        finding.next.as_deref(),
-        Some("kubectl stateful migrate db-2 --finish --allow diverged --dry-run -n shop")
-    );
+    assert_eq!(finding.next.as_deref(), Some("kubectl stateful migrate db-2 --finish -n shop"));
     assert!(!cluster.has_finding(Code::VolumeReleased));
     assert!(!TestCluster::healthy().has_finding(Code::VolumeRetained));
 }

@@ -12,6 +12,7 @@ impl Change<'_> {
         &self,
         outline: &Outline,
         question: &str,
+        place: &str,
     ) -> Result<Option<Consent>, Failure> {
         let draw = |screen: &view::Screen| view::restart::outline(outline, self.args.detail(), screen);
         if let Some(dry_run) = self.args.dry_run {
@@ -22,10 +23,10 @@ impl Change<'_> {
             return self.print_dry_run(outline, draw, dry_run).map(|()| None);
         }
         self.context.ui.print_stderr(&draw(&self.context.ui.stderr_screen()));
-        let consent = self.ask(question)?;
+        let consent = self.ask(question, place)?;
         let mut words: Vec<_> = outline.plans().flat_map(|plan| plan.confirmations.clone()).collect();
         words.dedup();
-        self.confirm_words(consent, words.into_iter())?;
+        self.confirm_words(consent, place, words.into_iter())?;
         Ok(Some(consent))
     }
 

@@ -83,7 +83,8 @@ impl Change<'_> {
             ui.status(&format!("the rest of the {} is shown after this run", rolling.kind.noun()));
         }
         let consent = self.consent(&run.plan, "continue the run")?;
-        self.confirm_words(consent, deletion_confirmations(remaining.map(|(_, step)| step)))?;
+        let place = self.place([&run.plan.workload.namespace]);
+        self.confirm_words(consent, &place, deletion_confirmations(remaining.map(|(_, step)| step)))?;
         // The confirmation may have taken an hour.
         if matches!(consent, Consent::Prompt) {
             check_roles().await?;
@@ -113,9 +114,7 @@ impl Change<'_> {
         let mut undo = self.plan_undo(run);
         undo.overrides.extend(allowed);
         undo.confirmations.extend(old_volume_confirmation(&undo));
-        if self.applies_changes() {
-            self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
-        }
+        self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
         let check = async || {
             let Some(refusal) = self.undo_refusal(&undo, run, planner::possible_other_primary, journals).await? else {
                 return Ok(());
@@ -267,11 +266,11 @@ impl Change<'_> {
     pub(in crate::commands) async fn abandon(&self, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
         let ui = &self.context.ui;
         ui.print_stderr(&plan::run(run, &ui.stderr_screen()));
+        self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
+        self.require_no_terminating_claim(run, journals).await?;
         if !self.applies_changes() {
             return Ok(());
         }
-        self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
-        self.require_no_terminating_claim(run, journals).await?;
         self.consent(&run.plan, "abandon the remaining steps")?;
         close(run, JournalEvent::Abandoned, journals).await?;
         ui.status(&format!("run {} is abandoned: its remaining steps will not run", run.plan.id));

@@ -19,7 +19,7 @@ use crate::journal::Journals;
 use crate::model::{Snapshot, Workload};
 use crate::phrase::{self, kubectl};
 use crate::plan::{Consent, Goal, JournalEvent, ObjectionKind, Plan, Resized, RestartKind, Run, Timeout, WorkloadRef};
-use crate::planner::{self, Action, Refusal, Restart};
+use crate::planner::{self, Action, Refusal, Restart, Situation};
 
 use crate::view::{self, restart::Outline};
 
@@ -94,7 +94,7 @@ impl Rolling<'_> {
     /// Checks the permissions for all actions, and asks; `None` in a dry run.
     async fn confirm(&self, outline: &Outline, journals: &Journals<'_>) -> Result<Option<Consent>, Failure> {
         let change = self.change;
-        if let Some(first) = outline.plans().next().filter(|_| change.applies_changes()) {
+        if let Some(first) = outline.plans().next() {
             let steps = outline.plans().flat_map(|plan| plan.steps.clone()).collect();
             change.check_permissions(&Plan { steps, ..first.clone() }, journals).await?;
             // An admission webhook must not refuse the template after the volumes have grown.
@@ -103,9 +103,8 @@ impl Rolling<'_> {
             }
         }
         let WorkloadRef { name, namespace, .. } = &journals.workload;
-        let question =
-            format!("run this {} on statefulset/{name} in namespace {namespace}?", self.restart.rolling.kind.noun());
-        change.confirm_outline(outline, &question).await
+        let question = format!("run this {} on statefulset/{name}", self.restart.rolling.kind.noun());
+        change.confirm_outline(outline, &question, &change.place([namespace])).await
     }
 
     pub(super) fn workload<'s>(&'s self, snapshot: &'s Snapshot) -> Result<&'s Workload, Failure> {
@@ -194,6 +193,7 @@ impl Rolling<'_> {
         let situation = self.input.situation(snapshot, self.criteria)?;
         let order = if situation.is_ready() { "" } else { "pods that are down are replaced first; then " };
         let notes = [
+            actions.iter().find_map(|action| self.in_place_note(&situation, action)),
             (members > 1).then(|| format!("{order}one member is down at a time, and is in sync before the next")),
             (members > 0).then(|| UNCHECKED_CONFIGURATION.to_owned()),
             situation.restart_note().filter(|_| members > 0 && kind != RestartKind::Migration),
@@ -209,6 +209,12 @@ impl Rolling<'_> {
             actions: shown,
             notes: notes.into_iter().flatten().chain(self.storage_notes(snapshot)?).collect(),
         })
+    }
+
+    fn in_place_note(&self, situation: &Situation<'_>, action: &Action) -> Option<String> {
+        let Action::Restart { pod, as_primary: true } = action else { return None };
+        let why = self.restart.keeps_primary(situation, pod)?;
+        Some(format!("{pod} stays the primary, and writes pause until its new pod is ready: {why}"))
     }
 
     fn storage_notes(&self, snapshot: &Snapshot) -> Result<Vec<String>, Failure> {
@@ -434,8 +440,8 @@ impl Change<'_> {
             let message = format!("nothing was changed: \"{}\" cannot be undone", run.plan.goal);
             return Err(back.into_iter().fold(Failure::new(FailureKind::Refused, message), Failure::hint));
         }
+        self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
         if self.applies_changes() {
-            self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
             close(run, JournalEvent::Undone { by: run_id((self.context.now)()) }, journals).await?;
         }
         let ui = &self.context.ui;

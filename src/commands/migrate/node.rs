@@ -64,7 +64,9 @@ pub(super) async fn free(args: &Args, context: &Context, cluster: &Cluster, node
             actions: movable.iter().flat_map(|(_, plans)| plans).map(describe).collect(),
             notes: notes.clone(),
         };
-        let Some(consent) = change.confirm_outline(&outline, &format!("run this plan on node/{node}?")).await? else {
+        let place = change.place(outline.plans().map(|plan| &plan.workload.namespace));
+        let Some(consent) = change.confirm_outline(&outline, &format!("run this plan on node/{node}"), &place).await?
+        else {
             return require_none(&refused, node);
         };
         let interrupt = &Interrupt::default();
@@ -140,7 +142,7 @@ async fn preview(member: &Member<'_>, node: &NodeName) -> Result<Vec<Plan>, Fail
     if let Some(first) = plans.first() {
         plans.splice(..0, change.plan_snapshots(first).await?);
     }
-    for plan in plans.iter().filter(|_| change.applies_changes()) {
+    for plan in &plans {
         let journals = journals(change, plan).await;
         change.ensure_no_unfinished_run(&journals, None).await?;
         change.check_permissions(plan, &journals).await?;

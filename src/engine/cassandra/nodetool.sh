@@ -5,7 +5,7 @@ for candidate in nodetool "${CASSANDRA_HOME-}/bin/nodetool" /opt/cassandra/bin/n
   /opt/dse/bin/nodetool; do
   if command -v "$candidate" >/dev/null 2>&1; then nodetool=$candidate; break; fi
 done
-if [ -z "$nodetool" ]; then no_client "nodetool not found in the container"; fi
+if [ -z "$nodetool" ]; then no_client "no nodetool found"; fi
 # The server's JVM agents must not load into nodetool, and a short-lived JVM starts faster without the C2 compiler.
 export JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1
 unset JDK_JAVA_OPTIONS _JAVA_OPTIONS

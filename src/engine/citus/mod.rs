@@ -124,6 +124,8 @@ pub(super) const ENGINE: Engine = Engine {
     title: "Citus, PostgreSQL",
     // The coordinator and each worker have a primary of their own.
     spans_statefulsets: false,
+    restart_note: Some(postgres::SHUTDOWN_NOTE),
+    shutdown: Some(postgres::FAST_SHUTDOWN),
     recognition: &Characteristics,
     probes,
     read,
@@ -133,7 +135,10 @@ pub(super) const ENGINE: Engine = Engine {
     leader_transfer_hint: Some(
         "every worker accepts writes for its own shards: move one with `SELECT citus_move_shard_placement(...)`",
     ),
-    promoter: Some(Promoter { measure_data_loss: postgres::measure_data_loss, ..Promoter::new(promotion::promotion) }),
+    promoter: Some(Promoter {
+        measure_data_loss: postgres::measure_data_loss,
+        ..Promoter::new(promotion::promotion, 5432)
+    }),
     ..Engine::UNKNOWN
 };
 

@@ -1,5 +1,5 @@
 # Queries the local member. With arguments, adds, removes or steps down a member through the primary: COMMAND SET HOST [MEMBER].
-command -v mongosh >/dev/null 2>&1 || no_client "mongosh not found in the container"
+command -v mongosh >/dev/null 2>&1 || no_client "no mongosh found"
 user=$(env_or_file MONGO_INITDB_ROOT_USERNAME MONGODB_ROOT_USER)
 password=$(env_or_file MONGO_INITDB_ROOT_PASSWORD MONGODB_ROOT_PASSWORD) database=admin
 # The Percona Operator for MongoDB has a user that can only read.

@@ -1,6 +1,7 @@
 //! Findings specific to MySQL and MariaDB.
 
 use super::channel::Channel;
+use super::completeness::{missing_history, skipped};
 use super::history::Gtids;
 use super::probed_pod::{ProbedPod, responding, source};
 use super::semi_sync;
@@ -19,6 +20,7 @@ pub(super) fn replication_findings(probed_pods: &[ProbedPod<'_>], primary: Optio
         let primary = primary.filter(|_| replica);
         let found = [
             primary.and_then(|primary| errant_replica(&pod, primary, server)),
+            incomplete_replica(&pod, probed_pods, primary, server),
             detached_from.and_then(|primary| diverged_without_source(&pod, primary, server)),
             main_channel(probed_pods, server).and_then(|channel| replication_broken(&pod, channel)),
             main_channel(probed_pods, server).and_then(|channel| replay_delayed(&pod, channel.delay_seconds)),
@@ -92,6 +94,23 @@ pub(super) fn errant_transactions(primary: &Server, replica: &Server) -> Option<
     let extra = replica.executed_gtids()?.difference(&primary.executed_gtids()?)?;
     let both = [Some(extra.without_origin(primary.uuid(), primary.id)), replica.own_missing_from(primary)];
     both.into_iter().flatten().find(|gtids| !gtids.is_empty())
+}
+
+/// While writes go on, a replica that has skipped transactions cannot be told from one that has not reached them yet.
+fn incomplete_replica(
+    pod: &str,
+    probed_pods: &[ProbedPod<'_>],
+    primary: Option<&Server>,
+    replica: &Server,
+) -> Option<Finding> {
+    let finding = |severity, message| Finding::new(severity, Code::ReplicaIncomplete, pod, message);
+    if let Some(gtids) = skipped(probed_pods, replica) {
+        let why = "a replica skips those with its own server_id; it is no copy of the data, and cannot be promoted";
+        return Some(finding(Severity::Critical, format!("{pod} has skipped transactions: {gtids}")).why(why));
+    }
+    let gtids = missing_history(primary?, replica)?;
+    let why = "it is still catching up, or has skipped them because they have its own server_id";
+    Some(finding(Severity::Warning, format!("{pod} lacks transactions of an earlier primary: {gtids}")).why(why))
 }
 
 fn errant_replica(pod: &str, primary: &Server, replica: &Server) -> Option<Finding> {

@@ -90,6 +90,17 @@ impl Gtids {
         Some(Self::Positions(ours.iter().filter(is_missing).map(|(domain, position)| (*domain, *position)).collect()))
     }
 
+    /// Returns the last transactions of one MariaDB server in `state` (`gtid_binlog_state`) that this position has passed.
+    pub(super) fn passed_of(&self, server: u32, state: &str) -> Option<Self> {
+        let Self::Positions(ours) = self else { return None };
+        let is_passed = |(domain, theirs): &(u32, Position)| {
+            theirs.server == server && ours.get(domain).is_some_and(|own| own.number >= theirs.number)
+        };
+        Some(Self::Positions(
+            state.split(',').filter_map(|field| parse_position(field.trim())).filter(is_passed).collect(),
+        ))
+    }
+
     /// Returns the union with another history; `None` if the two cannot be compared.
     pub(super) fn union(&self, other: &Self) -> Option<Self> {
         match (self, other) {

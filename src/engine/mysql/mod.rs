@@ -6,6 +6,7 @@
 //! `tests/data/mysql` and `tests/data/mariadb` were recorded from MySQL 9.7.4 and MariaDB 10.11.18.
 
 mod channel;
+mod completeness;
 mod findings;
 mod galera;
 mod group;
@@ -28,6 +29,8 @@ mod tests;
 pub(super) use operations::OPERATIONS;
 pub(super) use probe::ID as PROBE_ID;
 pub(super) use result_tables::without_error_texts;
+
+pub(super) use rebuild::check_own_writes;
 
 use super::peers::unresponsive_peers;
 use super::{Engine, Promoter, RemovalMethod, Resync};
@@ -55,7 +58,7 @@ pub(super) const MYSQL: Engine = Engine {
         repair: promotion::repair,
         disconnect_clients: || Some(operations::DISCONNECT_CLIENTS.with(&[])),
         has_failover_manager: promotion::is_group,
-        ..Promoter::new(promotion::promotion)
+        ..Promoter::new(promotion::promotion, 3306)
     }),
     ..Engine::UNKNOWN
 };

@@ -25,7 +25,9 @@ case $code$server_info in 1*'ERROR 1045 '*'(using password: NO)'*) no_credential
 if [ "$code" -ne 0 ]; then printf '%s\n' "$server_info" >&2; exit "$code"; fi
 tab=$(printf '\t')
 # Warnings of the client come first.
-server_info=$(printf '%s\n' "$server_info" | sed -n '/^[0-9][0-9]*\.[0-9]/,$p')
+server_info=$(printf '%s\n' "$server_info" | while IFS= read -r line; do
+  case ${is_version-}$line in yes* | [0-9].[0-9]* | [0-9][0-9].[0-9]*) is_version=yes && printf '%s\n' "$line" ;; esac
+done)
 group='SELECT * FROM performance_schema.replication_group_members;' options=
 session_settings='SET SESSION max_execution_time = 4000, lock_wait_timeout = 1;'
 case $server_info in

@@ -2,34 +2,41 @@
 
 use super::server::Server;
 use crate::engine::{ProbeAnswers, Rebuild, RebuildRequest};
+use crate::model::PodName;
 use crate::plan::{Objection, ObjectionKind};
 
-/// A replica skips the events with its own `server_id`, and MariaDB advances its position all the same. So a former primary that
-/// replicates the whole binary log looks in sync without its own writes.
+/// Plans the rebuild of a member. Its template must fill the new volume.
 pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
-    let others = answers.pods.iter().filter(|pod| pod.name() != *request.name);
-    let others: Vec<Server> = others.filter_map(|pod| Server::read(answers.outputs, pod).ok()).collect();
+    if let Some(objection) = check_own_writes(answers, request.name) {
+        return Rebuild::refused(objection);
+    }
+    let is_purged = others(answers, request.name)
+        .any(|one| one.is_writable && one.logs.first().is_none_or(|(name, _)| !name.ends_with(".000001")));
+    Rebuild::by_template(if is_purged {
+        "gets no data unless its template clones another member: the first binary log of the primary is purged"
+    } else {
+        "starts a new, writable database unless its template clones or replicates the others"
+    })
+}
+
+/// Refuses to start a member empty that would become incomplete, as `completeness` describes.
+pub(in crate::engine) fn check_own_writes(answers: &ProbeAnswers<'_>, name: &PodName) -> Option<Objection> {
+    let others: Vec<Server> = others(answers, name).collect();
     let is_other = |origin: &str| {
         others.iter().any(|one| one.id.to_string() == origin || one.variable("server_uuid") == Some(origin))
     };
-    if others.iter().flat_map(origins).all(is_other) {
-        let is_purged = others
-            .iter()
-            .any(|one| one.is_writable && one.logs.first().is_none_or(|(name, _)| !name.ends_with(".000001")));
-        return Rebuild::by_template(if is_purged {
-            "gets no data unless its template clones another member: the first binary log of the primary is purged"
-        } else {
-            "starts a new, writable database unless its template clones or replicates the others"
-        });
-    }
-    let measured =
-        format!("{} may have been the primary, and would skip its own transactions in the binary log", request.name);
-    let objection = Objection::new("newCluster", ObjectionKind::Permanent, measured, "it must get all data");
-    Rebuild::refused(
-        objection
-            .hint("check that the template clones another member, or joins it with a new server_id")
-            .allow("own-writes"),
-    )
+    (!others.iter().flat_map(origins).all(is_other)).then(|| {
+        let measured =
+            format!("{name} may have been the primary, and would skip its own transactions in the binary log");
+        Objection::new("newCluster", ObjectionKind::Permanent, measured, "it must get all data")
+            .hint("check that the template gives it a server_id that no member has had")
+            .allow("own-writes")
+    })
+}
+
+fn others(answers: &ProbeAnswers<'_>, name: &PodName) -> impl Iterator<Item = Server> {
+    let pods = answers.pods.iter().filter(move |pod| pod.name() != *name);
+    pods.filter_map(|pod| Server::read(answers.outputs, pod).ok())
 }
 
 /// The servers that have written the transactions of this one: by `server_id` in MariaDB, by UUID in MySQL.

@@ -8,9 +8,10 @@ use super::channel::Channel;
 use super::probed_pod::ProbedPod;
 use super::server::Server;
 use super::{findings, galera, group, read_pods};
+use crate::engine::removal::check_no_followers;
 use crate::engine::shortage::quorum_at_risk;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{self, Known, Member, Role};
+use crate::model::{self, Known, Role};
 use crate::plan::{Check, EngineCheck, Objection, ObjectionKind, Verdict};
 
 /// Returns the objections against removing a member, and the checks after its removal.
@@ -40,27 +41,12 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 
 /// Removing a replica would stop its own replicas and discard its errant transactions.
 fn replica_removal(answers: &ProbeAnswers<'_>, probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>) -> Removal {
-    let member = answers.topology.member(&probed.pod.name());
-    let objections = member
-        .and_then(check_no_cascade)
+    let hint = "make them replicate from the primary first (`CHANGE REPLICATION SOURCE TO`, `CHANGE MASTER TO`)";
+    let objections = check_no_followers(answers.topology, &probed.pod.name(), probed.pod.ip.as_deref(), hint)
         .into_iter()
         .chain(check_no_errant_transactions(answers, probed_pods, probed))
         .collect();
     Removal { objections, ..Removal::default() }
-}
-
-fn check_no_cascade(member: &Member) -> Option<Objection> {
-    let downstream = member.followers.as_deref().filter(|downstream| !downstream.is_empty())?;
-    let is_replica = matches!(member.role, Known::Value(Role::Replica));
-    is_replica.then(|| {
-        Objection::new(
-            "cascade",
-            ObjectionKind::Permanent,
-            format!("{} has replicas: {}", member.pod, downstream.join(", ")),
-            "no member may replicate from a member that is removed",
-        )
-        .hint("make them replicate from the primary first (`CHANGE REPLICATION SOURCE TO`, `CHANGE MASTER TO`)")
-    })
 }
 
 fn check_no_errant_transactions(

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::channel::Channel;
+use super::completeness::{missing_history, skipped};
 use super::probed_pod::{ProbedPod, display_name, member as registered_member, responding, source, version};
 use super::server::{RegisteredReplica, Server};
 use super::{findings, semi_sync};
@@ -133,6 +134,10 @@ fn lag(probed_pods: &[ProbedPod<'_>], server: &Server, channel: &Channel, primar
     if !channel.is_receiving() {
         return unknown("disconnected".to_owned());
     }
+    // A position is no proof of content.
+    if let Some(gtids) = skipped(probed_pods, server).or_else(|| missing_history(primary_server, server)) {
+        return unknown(format!("it lacks {gtids}"));
+    }
     // With errant transactions GTIDs are misleading, so the position in the primary's binary log decides.
     if is_caught_up(primary_server, server) == Some(true)
         && findings::errant_transactions(primary_server, server).is_none()
@@ -155,7 +160,7 @@ pub(super) fn is_caught_up(primary: &Server, replica: &Server) -> Option<bool> {
 }
 
 /// Returns the size of the primary's binary log after the position that a replica has applied, in bytes.
-fn lag_bytes(primary: &Server, channel: &Channel) -> Known<u64> {
+pub(super) fn lag_bytes(primary: &Server, channel: &Channel) -> Known<u64> {
     let Some((file, position)) = &channel.applied else { return Known::unknown("no binary log position reported") };
     Known::or_unknown(primary.bytes_after(file, *position), &format!("the primary has no binary log file {file}"))
 }

@@ -44,7 +44,7 @@ pub(super) const ENGINE: Engine = Engine {
         judge: |check, answers| promotion::judge(check, answers.topology),
         measure_data_loss: postgres::measure_data_loss,
         has_failover_manager: |_| true,
-        ..Promoter::new(promotion::promotion)
+        ..Promoter::new(promotion::promotion, 5432)
     }),
     ..Engine::UNKNOWN
 };

@@ -31,6 +31,9 @@ pub(super) use removal::{judge, objections, streaming_check};
 pub(super) use server::Server;
 pub(super) use topology::{ProbedPod, topology};
 
+pub(super) const FAST_SHUTDOWN: &str = include_str!("fast-shutdown.sh");
+pub(super) const SHUTDOWN_NOTE: &str = "an evicted member gets a fast shutdown, which ends its sessions";
+
 /// The entry in `ENGINES`.
 pub(super) const ENGINE: Engine = Engine {
     name: "postgres",
@@ -44,13 +47,15 @@ pub(super) const ENGINE: Engine = Engine {
         |check, answers| judge(check, answers.topology),
     ),
     resync: Resync::Planned(addition::rebuild),
+    restart_note: Some(SHUTDOWN_NOTE),
+    shutdown: Some(FAST_SHUTDOWN),
     promoter: Some(Promoter {
         judge: promotion::judge,
         measure_data_loss,
         repair: promotion::repair,
         saved_as_primary,
         disconnect_clients: || Some(operations::DISCONNECT_CLIENTS.with(&[])),
-        ..Promoter::new(promotion::promotion)
+        ..Promoter::new(promotion::promotion, 5432)
     }),
     ..Engine::UNKNOWN
 };

@@ -53,7 +53,8 @@ fn member_slots(topology: &Topology, request: &RemovalRequest<'_>) -> Vec<(PodNa
 
 /// The reasons against the removal of a standby.
 pub(in crate::engine) fn objections(topology: &Topology, member: &Member) -> Vec<Objection> {
-    check_no_cascade(member).into_iter().chain(check_not_ahead(topology, member)).collect()
+    let hint = "make them replicate from the primary first (`primary_conninfo`)";
+    check_no_followers(topology, &member.pod, None, hint).into_iter().chain(check_not_ahead(topology, member)).collect()
 }
 
 fn check_not_ahead(topology: &Topology, member: &Member) -> Option<Objection> {
@@ -86,12 +87,6 @@ fn check_repmgr(request: &RemovalRequest<'_>) -> Option<Objection> {
             .hint("run `repmgr standby unregister --node-id ID` on the primary right after the removal")
             .allow("quorum")
     })
-}
-
-/// Refuses while other standbys stream from this one: they would lose their upstream.
-fn check_no_cascade(member: &Member) -> Option<Objection> {
-    let is_standby = matches!(member.role, Known::Value(Role::Replica | Role::StandbyLeader));
-    check_no_followers(member, "make them replicate from the primary first (`primary_conninfo`)").filter(|_| is_standby)
 }
 
 /// Drops the slot of a removed standby: otherwise it retains WAL until the disk is full.

@@ -43,8 +43,16 @@ else
 fi
 # Prints the last value of the directive $1 in the server's configuration. The server overwrites its command line with the path.
 configured() {
-  cat /data/conf/redis.conf /data/conf/valkey.conf /etc/redis/redis.conf /etc/valkey/valkey.conf /usr/local/etc/redis/redis.conf \
-    /usr/local/etc/valkey/valkey.conf 2>/dev/null | sed -n "s/^$1  *//p" | tail -n 1 | sed "s/^\([\"']\)\(.*\)\1\$/\2/"
+  found=
+  for file in /data/conf/redis.conf /data/conf/valkey.conf /etc/redis/redis.conf /etc/valkey/valkey.conf /usr/local/etc/redis/redis.conf \
+    /usr/local/etc/valkey/valkey.conf; do
+    if [ ! -r "$file" ]; then continue; fi
+    while read -r name value || [ -n "$name" ]; do
+      if [ "$name" = "$1" ]; then found=$value; fi
+    done <"$file"
+  done
+  case $found in \"*\" | \'*\') found=${found#?} && found=${found%?} ;; esac
+  printf '%s\n' "$found"
 }
 if [ -z "$password" ] && [ "$1" != sentinel ]; then
   password=$(configured requirepass)

@@ -2,6 +2,7 @@
 
 use super::cluster::{ClusterView, short_id};
 use super::nodes::{Nodes, SLOTS};
+use super::sentinel::Address;
 use super::server::Server;
 use super::topology::ProbedPod;
 use crate::engine::answer::one_line;
@@ -106,10 +107,18 @@ fn sentinel_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<
     let mut found = Vec::new();
     let monitored = probed_pods.iter().filter_map(|probed| Some((probed, probed.sentinel.as_ref()?.as_ref().ok()?)));
     let masters: Vec<&ProbedPod<'_>> = probed_pods.iter().filter(|probed| probed.is_master()).collect();
-    let mut blocked: Option<&str> = None;
+    let mut blocked: Option<String> = None;
     for (probed, one) in monitored.flat_map(|(probed, all)| all.iter().map(move |one| (probed, one))) {
         if let Known::Value(Some(why)) = &one.failover_blocked {
-            blocked = blocked.or(Some(why));
+            blocked.get_or_insert_with(|| why.clone());
+        }
+        let is_stale = |other: &&Address| !other.is_up && !probed_pods.iter().any(|pod| pod.is_host(&other.host));
+        let (stale, listed) = (one.others.iter().filter(is_stale).count(), one.others.len() + 1);
+        // A master usually fails together with the sentinel in its pod.
+        if stale > 0 && (listed - stale - 1) * 2 <= listed {
+            blocked.get_or_insert(format!(
+                "{stale} of {listed} no longer exist, so without the one of the master they have no majority"
+            ));
         }
         let [master] = masters.as_slice() else { continue };
         if !master.is_host(&one.master.host) {

@@ -48,7 +48,7 @@ pub(super) const ENGINE: Engine = Engine {
         saved_as_primary: promotion::saved_as_master,
         stays_primary: promotion::stays_primary,
         quorum_loss_hint: promotion::quorum_loss_hint,
-        ..Promoter::new(promotion::promotion)
+        ..Promoter::new(promotion::promotion, 6379)
     }),
     ..Engine::UNKNOWN
 };

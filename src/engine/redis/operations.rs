@@ -10,6 +10,8 @@ operations! {
     REMOVE_NODE = "redis.remove-node" (Word) => |args| server(include_str!("remove-node.sh"), args);
     RESET_SENTINEL = "redis.reset-sentinel" (Text) => |args| sentinel(include_str!("reset-sentinel.sh"), args);
     TEST_CONNECTION = "redis.test-connection" (Host, Number) => |args| server(include_str!("promotion/test-connection.sh"), args);
+    MARK_CONFIG = "redis.mark-config" () => |args| server(include_str!("promotion/mark-config.sh"), args);
+    CLEAN_CONFIG = "redis.clean-config" () => |args| server(include_str!("promotion/clean-config.sh"), args);
     REWRITE_CONFIG = "redis.rewrite-config" () => |args| server(include_str!("promotion/rewrite-config.sh"), args);
     SWITCHOVER = "redis.switchover" (Host, Number, Number, Host) => |args| server(include_str!("promotion/switchover.sh"), args);
     CANCEL_SWITCHOVER = "redis.cancel-switchover" () => |args| server(include_str!("promotion/cancel-switchover.sh"), args);

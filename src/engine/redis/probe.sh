@@ -6,18 +6,33 @@ answer=$(printf '%s\n' 'ECHO "== server"' 'INFO server' 'ECHO "== replication"' 
 print_reply "$answer"
 # Counts clients without sentinels, replicas and this probe.
 clients=$(printf '%s\n' 'CLIENT SETNAME kubectl-stateful' 'CLIENT LIST' | cli) || exit
-echo '== clients'
+# Hardened images have a shell, but no grep.
+count_clients() {
+  others=0 sentinels=0
+  while read -r client; do
+    flags=${client#* flags=}
+    case "$client flag:${flags%% *}" in
+      *' name=sentinel-'*'-cmd '*) sentinels=$((sentinels + 1)) ;;
+      *' name=kubectl-stateful '* | *' name=sentinel-'* | *' flag:'*[SM]*) ;;
+      id=*) others=$((others + 1)) ;;
+    esac
+  done
+  printf '== clients\n%s\n== sentinels\n%s\n' "$others" "$sentinels"
+}
 case $clients in
-  *id=*) printf '%s\n' "$clients" | grep '^id=' |
-    grep -vc -e ' name=kubectl-stateful ' -e ' name=sentinel-' -e ' flags=[^ ]*[SM]' ;;
-  *) printf '%s\n' "$clients" ;;
+  *id=*) printf '%s\n' "$clients" | count_clients ;;
+  *) printf '== clients\n%s\n== sentinels\n%s\n' "$clients" "$clients" ;;
 esac
-echo '== sentinels'
-printf '%s\n' "$clients" | grep -c ' name=sentinel-.*-cmd '
 # Counts the lines of the configuration file that may make the server start as a replica.
 file=${answer#*config_file:}
 file=${file%%[![:print:]]*}
 case $answer in *role:slave*)
-  if [ -r "$file" ]; then echo '== replicaof' && grep -ciE '^[[:space:]]*(replicaof|slaveof|include)[[:space:]]' "$file"; fi ;;
+  if [ -r "$file" ]; then
+    lines=0
+    while read -r name _ || [ -n "$name" ]; do
+      case $name in [Rr][Ee][Pp][Ll][Ii][Cc][Aa][Oo][Ff] | [Ss][Ll][Aa][Vv][Ee][Oo][Ff] | include) lines=$((lines + 1)) ;; esac
+    done <"$file"
+    printf '== replicaof\n%s\n' "$lines"
+  fi ;;
 esac
 echo '== end'

@@ -75,8 +75,8 @@ pub(super) fn replicating_check(pod: &PodName) -> Check {
 
 /// Replicas of the removed replica would stop replicating.
 pub(super) fn check_no_cascade(answers: &ProbeAnswers<'_>, pod: &PodName) -> Option<Objection> {
-    let member = answers.topology.member(pod).filter(|member| member.role == Known::Value(Role::Replica))?;
-    check_no_followers(member, "make them replicate from the master first (`REPLICAOF`)")
+    let ip = answers.pods.iter().find(|one| one.name() == *pod).and_then(|one| one.ip.as_deref());
+    check_no_followers(answers.topology, pod, ip, "make them replicate from the master first (`REPLICAOF`)")
 }
 
 /// The master must not refuse writes because of missing replicas.

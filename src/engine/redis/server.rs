@@ -55,8 +55,8 @@ pub(super) struct Server {
     pub(super) clients: Known<u32>,
     /// The lines of its configuration file that may name a master. Reported by replicas only.
     pub(super) replicaof_lines: Known<u32>,
-    /// Whether sentinels are connected to it.
-    pub(super) is_monitored: bool,
+    /// The number of sentinels that are connected to it.
+    pub(super) sentinels: Known<u32>,
     /// Number of keys.
     pub(super) keys: Known<u64>,
     /// The cluster state that it reports.
@@ -170,7 +170,7 @@ impl Server {
                 .map(|used| used.saturating_sub(memory.number("mem_not_counted_for_evict").unwrap_or_default())),
             failed_to_write: failed_to_write(&persistence),
             clients: number(parts, "clients"),
-            is_monitored: number::<u32>(parts, "sentinels").value().is_some_and(|sentinels| *sentinels > 0),
+            sentinels: number(parts, "sentinels"),
             replicaof_lines: number(parts, "replicaof"),
             keys: number(parts, "keys"),
             state: parse_section(cluster("cluster"), State::of),

@@ -1,6 +1,7 @@
 //! Reasons not to migrate a member: its StatefulSet, other controllers, its volumes, its role.
 
 use super::{Destination, MemberVolumes, claims, fit, rebuild, recovery, target, unreachable};
+use crate::analyze::FORMER_PRIMARY;
 use crate::analyze::report::{PodState, Safe};
 use crate::model::{Code, EphemeralKind, NodeName, Pdb, PodName, UpdateStrategy};
 use crate::phrase::kubectl;
@@ -9,6 +10,7 @@ use crate::planner::Situation;
 use crate::planner::objections::{
     check_autoscalers, check_not_deleting, check_persistence, check_restart, check_rollout, without_overridden,
 };
+use crate::planner::promote::why_primary_stays;
 
 /// Blockers of `status` that do not apply to a migration: the migration itself cordons the node, and has its own checks for a
 /// member that is already down.
@@ -55,6 +57,8 @@ pub(super) fn objections(
     objections.extend(member.volumes.iter().flat_map(|volume| claims::objections(situation, member, volume)));
     if move_kind.is_rebuild {
         objections.extend(rebuild::objections(situation, member));
+    } else {
+        objections.extend(check_former_primary(member));
     }
     if move_kind.node_off {
         objections.extend(unreachable::objections(situation, member));
@@ -203,6 +207,13 @@ fn check_recreated(member: &MemberVolumes<'_>) -> Option<Objection> {
     Some(objection.hint("repair the members from the lowest ordinal"))
 }
 
+fn check_former_primary(member: &MemberVolumes<'_>) -> Option<Objection> {
+    let blocker = member.row.unready_blockers.iter().find(|blocker| blocker.code == FORMER_PRIMARY)?;
+    let measured = format!("{}: {}", member.row.pod, blocker.why);
+    let objection = Objection::new(FORMER_PRIMARY, ObjectionKind::Unknown, measured, "there must be only one primary");
+    Some(objection.hint("override only if it was a replica when it went down").allow("role-reset"))
+}
+
 fn check_pdbs(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Objection> {
     let set = situation.workload;
     let covers_pods = |pdb: &&Pdb| {
@@ -234,6 +245,13 @@ fn check_pdbs(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<O
     })
 }
 
+fn switchover_hint(situation: &Situation<'_>, primary: &PodName) -> String {
+    match why_primary_stays(situation, primary, &[]) {
+        Some(why) => format!("a switchover is not possible: {why}"),
+        None => format!("`{}` shows whether a switchover is possible", situation.command("promote", " --dry-run")),
+    }
+}
+
 /// Converts the member's blockers (column `SAFE` of `status`) to objections.
 fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>, move_kind: MoveKind) -> Vec<Objection> {
     // A rebuild has its own checks for the data of the member.
@@ -257,10 +275,10 @@ fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>, mov
         );
         match blocker.code {
             "primary" if situation.topology.primaries().count() > 1 => objection.hint(
-                "save the writes of the wrong primary, and make it a replica first (standby.signal; `REPLICAOF` and `CONFIG REWRITE`)",
+                "save the writes of the wrong primary, and make it a replica first (standby.signal; `replicaof` in its configuration)",
             ),
             // These cause downtime, but no data loss.
-            "primary" => objection.hint(format!("run a switchover first: `{}`", situation.command("promote", ""))).allow("downtime"),
+            "primary" => objection.hint(switchover_hint(situation, pod_name)).allow("downtime"),
             "lastCopy" => objection.allow("downtime"),
             "quorum" if situation.engine.name == "generic" => objection.allow("downtime"),
             "roleReset" => objection.allow("role-reset"),

@@ -3,6 +3,7 @@
 use super::copy::{API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, stage_step, undo_by};
 use super::out_of_service::{add_taint_step, current_primary, taint_notes};
 use super::{MemberVolumes, Migrate, MoveSteps, evict, restart_notes, stays_cordoned_note};
+use crate::analyze::find_diverged;
 use crate::analyze::report::PodState;
 use crate::engine::{Rebuild, RebuildRequest, Rejoin};
 use crate::model::{Claim, Code, Known, Needs, Node, PodName, Role, Severity};
@@ -103,15 +104,14 @@ pub(super) fn source_claims<'s>(situation: &'s Situation<'_>, name: &'s PodName)
 /// Refuses if the member is known to have data that the others lack, or has been there before them.
 fn check_own_data(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Objection> {
     let (name, topology) = (&member.row.pod, &situation.topology);
-    let codes = [Code::TimelineDiverged, Code::ErrantTransactions];
-    let finding =
-        situation.report.findings.iter().find(|one| codes.contains(&one.code) && one.message.contains(name.as_str()));
+    let errant = topology.finding_about(name, Code::ErrantTransactions).map(|one| one.message.clone());
+    let diverged = find_diverged(topology).into_iter().find(|(member, _)| member.pod == *name);
     let is_replicating = topology.member(name).is_some_and(|one| one.receiving == Some(Known::Value(true)));
     let older = member.volumes.iter().find(|one| !is_replicating && one.claim.predates(source_claims(situation, name)));
     let is_alone =
         !topology.is_peer_cluster() && topology.members.iter().all(|one| one.receiving != Some(Known::Value(true)));
-    let why = finding
-        .map(|one| one.message.clone())
+    let why = errant
+        .or_else(|| diverged.map(|(_, how)| format!("{name} {how}")))
         .or_else(|| {
             topology.has_several_clusters().then(|| "the members have the data of different clusters".to_owned())
         })

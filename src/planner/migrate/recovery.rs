@@ -2,8 +2,8 @@
 
 use crate::model::{Claim, HELPER_LABEL, Node, Pod, Resource, RunState, SWAPPED_LABEL, Snapshot, Volume};
 use crate::plan::{
-    CURRENT_VOLUME, JournalEvent, NEW_VOLUME, OLD_VOLUME, ObjectRef, Plan, Progress, RelocatedClaim, Relocation, Run,
-    Stage, Verdict,
+    CURRENT_VOLUME, JournalEvent, OLD_VOLUME, ObjectRef, Plan, Progress, RelocatedClaim, Relocation, Run, Stage,
+    Verdict,
 };
 
 /// The volumes on which a migrated member may have its newest data.
@@ -114,8 +114,7 @@ pub fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
         let is_replaced =
             matches!(Objects { snapshot, plan: &run.plan, relocation }.newest_data(), NewestData::Replaced(_));
         let is_decided = run.plan.allows(OLD_VOLUME) || run.plan.allows(CURRENT_VOLUME);
-        return (is_replaced && !is_decided)
-            .then_some(RunState::NeedsOverride { command: "resume", check: OLD_VOLUME });
+        return (is_replaced && !is_decided).then_some(RunState::NeedsOverride { command: "resume" });
     }
     let (swap, relocation) = run.plan.stage(Stage::Swap).filter(|(_, relocation)| !relocation.empty)?;
     let objects = Objects { snapshot, plan: &run.plan, relocation };
@@ -132,8 +131,8 @@ pub fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
         {
             RunState::NeedsResume
         }
-        NewestData::Replaced(_) if is_swapped => RunState::NeedsOverride { command: "resume", check: NEW_VOLUME },
-        NewestData::Replaced(_) => RunState::NeedsOverride { command: "undo", check: OLD_VOLUME },
+        NewestData::Replaced(_) if is_swapped => RunState::NeedsOverride { command: "resume" },
+        NewestData::Replaced(_) => RunState::NeedsOverride { command: "undo" },
         NewestData::Old if run.progress(swap) != Progress::Done && !can_continue(run, &objects, is_swapped) => {
             RunState::NeedsUndo
         }

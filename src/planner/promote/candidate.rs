@@ -3,7 +3,7 @@
 use super::{PlanParts, Promote};
 use crate::analyze::report::{PodState, Row};
 use crate::engine::Redirect;
-use crate::model::Known;
+use crate::model::{Code, Known, Severity};
 use crate::phrase::bytes;
 use crate::plan::{Objection, ObjectionKind};
 use crate::planner::Situation;
@@ -35,7 +35,12 @@ pub(super) fn candidate_objections(
     if request.failover.is_none() {
         found.extend(check_lag(situation, row));
     }
-    found.extend(super::check_init_containers(situation, &row.pod));
+    if let Some(finding) = situation.topology.finding_about(&row.pod, Code::ReplicaIncomplete) {
+        let rule = "the new primary must have all data";
+        let kind =
+            if finding.severity == Severity::Critical { ObjectionKind::Permanent } else { ObjectionKind::Transient };
+        found.push(Objection::new("incomplete", kind, &finding.message, rule));
+    }
     found.extend(super::role_reset::check_persistent(situation, &row.pod));
     found.extend(parts.clients.objections);
     found.extend(parts.promotion.objections);

@@ -4,7 +4,7 @@
 
 use jiff::Timestamp;
 
-use super::{Promote, check_init_containers, check_roles_known, common_objections, member_server, unexpected_primary};
+use super::{Promote, check_roles_known, common_objections, member_server, unexpected_primary};
 use crate::engine::{FailedPrimary, MemberServer, Promotion, RepairRequest};
 use crate::model::PodName;
 use crate::plan::{
@@ -45,10 +45,10 @@ pub fn repair(
     }
     let mut objections = [common_objections(situation), promotion.objections, clients.objections].concat();
     if promotions > 0 {
-        objections.extend(check_init_containers(situation, to));
+        objections.extend(super::role_reset::check_fixed_roles(situation));
         objections.extend(super::role_reset::check_persistent(situation, to));
         objections
-            .extend(super::role_reset::check_templates(situation, situation.report.rows.iter().map(|row| &row.pod)));
+            .extend(super::role_reset::check_roles_last(situation, situation.report.rows.iter().map(|row| &row.pod)));
     }
     if let Some((run, fenced)) = abandoned.zip(fenced.as_ref()) {
         objections.extend(check_promoted(situation, run, fenced));

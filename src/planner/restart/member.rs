@@ -85,6 +85,11 @@ pub(super) fn plan(
         (format!("wait for {member} to be ready and in sync"), is_back.to_vec())
     };
     ensures.extend(rejoined_when);
+    // Clients cannot follow if something else has promoted another member meanwhile.
+    ensures.extend(
+        (as_primary && situation.has_manual_roles() && row.role == Known::Value(Role::Primary))
+            .then(|| Check::Primary { pod: member.clone() }),
+    );
     let undo = Undo::NotNeeded { why: "it changes nothing".to_owned() };
     let timeout = Timeout::seconds(situation.pod_stop_seconds() + START_SECONDS);
     steps.push(Step { ensures, ..Step::idempotent(Effect::Wait { description }, undo, timeout) });
@@ -97,7 +102,7 @@ fn delete_pod(situation: &Situation<'_>, row: &Row, pod: &ObjectRef) -> Step {
     let effect = if row.state == PodState::Ready {
         Effect::Evict { pod: pod.clone() }
     } else {
-        Effect::DeletePod { pod: pod.clone(), grace_seconds: situation.grace_seconds().max(1) }
+        Effect::DeletePod { pod: pod.clone(), grace_seconds: situation.workload.grace_seconds().max(1) }
     };
     let undo = Undo::NotNeeded { why: "the StatefulSet recreates the pod with the same PVCs".to_owned() };
     let applied_when = AppliedWhen::Observed(Check::Restart(RestartCheck::Terminating(pod.clone())));

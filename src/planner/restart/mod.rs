@@ -12,6 +12,7 @@ use jiff::Timestamp;
 
 use super::judge::judge_objections;
 use super::objections::{check_not_deleting, without_overridden};
+use super::promote::why_primary_stays;
 use super::{Promote, Refusal, Situation, candidates, resize};
 use crate::analyze::report::{PodState, Row};
 use crate::model::{Known, PodManagement, PodName, Resource, Role, SyncState};
@@ -93,6 +94,12 @@ impl Restart {
         let (allowed, step_timeout) = (self.allowed.clone(), self.rolling.step_timeout);
         let replaces_pod = self.rolling.kind != RestartKind::Migration;
         Promote { expected: Some(from.clone()), allowed, step_timeout, replaces_pod, ..Promote::default() }
+    }
+
+    /// Why a primary is restarted in place, without a switchover.
+    #[must_use]
+    pub fn keeps_primary(&self, situation: &Situation<'_>, primary: &PodName) -> Option<String> {
+        why_primary_stays(situation, primary, &self.allowed)
     }
 
     /// Whether a member still has the pod that is to be replaced.
@@ -214,8 +221,9 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Actio
                     objections.extend(refused.into_iter().chain(can_stay.then(|| no_switchover(row))));
                     continue;
                 }
-                refused.retain(|one| one.allow == Some("role-reset") && safety::has_moved(situation, row));
-                objections.extend(refused);
+                // The primary restarts in place, so it must keep the role that an earlier switchover has given it.
+                refused.retain(|one| one.code == "roleReset" && safety::has_moved(situation, row));
+                objections.extend(refused.into_iter().map(|one| one.allow("role-reset")));
                 false
             }
             Some(Ok(to)) => {
@@ -226,7 +234,7 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Actio
         };
         let steps_down = member::steps_down(situation, row);
         let is_next = actions.is_empty() || actions == [Action::Hold] && row.state != PodState::Ready;
-        let mut found = safety::check_member(situation, row, has_switchover || steps_down);
+        let mut found = safety::check_member(situation, restart, row, has_switchover || steps_down);
         found.extend(safety::check_start_script(situation, restart, row, has_switchover));
         // Until the earlier members are back, other reasons say nothing about the time of this restart.
         let is_certain = |one: &Objection| {
@@ -342,6 +350,9 @@ fn switchover(
 ) -> Option<Result<Option<PodName>, Vec<Objection>>> {
     situation.engine.promoter.as_ref().filter(|_| row.state == PodState::Ready && is_primary(situation, row))?;
     replicas_of(situation, row).next()?;
+    if restart.keeps_primary(situation, &row.pod).is_some() {
+        return None;
+    }
     if !is_healthy && restart.rolling.kind != RestartKind::Member {
         return Some(Ok(None));
     }

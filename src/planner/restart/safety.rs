@@ -2,12 +2,12 @@
 
 use super::{Restart, database_objections, is_primary, member, rollout};
 use crate::analyze::report::{Blocker, PodState, Row, Safe};
-use crate::analyze::{broken_reason, is_for_primary};
+use crate::analyze::{FORMER_PRIMARY, broken_reason, is_for_primary};
 use crate::model::{Code, Known, PodName, Role, SyncState, Workload};
 use crate::plan::{ObjectRef, Objection, ObjectionKind, PlannedState, RestartKind, Verdict};
 use crate::planner::Situation;
 use crate::planner::objections::{check_persistence, check_restart, without_overridden};
-use crate::planner::promote::declare_hint;
+use crate::planner::promote::{declare_hint, start_script};
 
 /// The override for a restart during which clients cannot write.
 pub(super) const DOWNTIME: &str = "downtime";
@@ -48,7 +48,7 @@ pub(super) fn recheck(
     match situation.report.rows.iter().find(is_planned) {
         // It serves nobody, and only its restart brings it back.
         Some(row) if is_drained && row.role == Known::Value(Role::Detached) => {
-            found.extend(check_member(situation, row, false).into_iter().filter(|one| one.rule == KEEPS_DATA));
+            found.extend(check_member(situation, restart, row, false).into_iter().filter(|one| one.rule == KEEPS_DATA));
         }
         Some(row) => {
             if !is_repair(situation, restart, row) {
@@ -60,7 +60,7 @@ pub(super) fn recheck(
                 found.push(Objection::new("primary", ObjectionKind::Permanent, measured, rule));
             }
             // The engine's first step has changed the settings that its objections are about.
-            let own = check_member(situation, row, steps_down).into_iter();
+            let own = check_member(situation, restart, row, steps_down).into_iter();
             found.extend(own.filter(|objection| !is_drained || objection.code != "allocation"));
         }
         None => found.push(Objection::new(
@@ -122,7 +122,12 @@ fn check_available(situation: &Situation<'_>, set: &Workload) -> Option<Objectio
 }
 
 /// The reasons against stopping a member. `is_demoted_first` leaves out those that apply only to a primary.
-pub(super) fn check_member(situation: &Situation<'_>, row: &Row, is_demoted_first: bool) -> Vec<Objection> {
+pub(super) fn check_member(
+    situation: &Situation<'_>,
+    restart: &Restart,
+    row: &Row,
+    is_demoted_first: bool,
+) -> Vec<Objection> {
     let (known, unknown) = match &row.safe {
         Safe::Yes => (&[][..], &[][..]),
         Safe::No(blockers) => (&blockers[..], &row.also_unknown[..]),
@@ -130,6 +135,9 @@ pub(super) fn check_member(situation: &Situation<'_>, row: &Row, is_demoted_firs
     };
     let blockers = known.iter().chain(unknown).chain(&row.unready_blockers);
     let blockers = blockers.filter(|blocker| !(is_demoted_first && ["primary", "lastCopy"].contains(&blocker.code)));
+    // A restart in place is the best that such an installation allows, and the plan shows its downtime.
+    let is_in_place = || situation.is_sole_primary(&row.pod) && restart.keeps_primary(situation, &row.pod).is_some();
+    let blockers = blockers.filter(|blocker| blocker.code != "primary" || !is_in_place());
     let mut found: Vec<Objection> = blockers.filter_map(|blocker| to_objection(situation, row, blocker)).collect();
     found.extend(member::maintenance(situation, row).objections);
     if !is_demoted_first {
@@ -171,16 +179,10 @@ pub(super) fn check_start_script(
     let is_beside_primary = primaries().any(|primary| set.ordinal_of(primary.pod.as_str()).is_some());
     let has_other_role = if may_be_primary { has_moved(situation, row) } else { is_first && is_beside_primary };
     (has_manual_roles && has_other_role && !set.keeps_role()).then_some(())?;
-    let server = situation.container(situation.pod(&row.pod)?)?;
-    let why = if set.template.containers.iter().any(|one| one.name == server && !one.uses_image_entrypoint) {
-        "its container has its own command"
-    } else if may_be_primary && !set.init_writers(&server).is_empty() {
-        "an init container writes to its volume"
-    } else {
-        (may_be_primary && situation.statefulsets().count() > 1)
-            .then_some("its template may be that of the replicas")?
-    };
-    Some(refuse(why).hint(declare_hint(set)))
+    let is_one_of_several = may_be_primary && situation.statefulsets().count() > 1;
+    let why = start_script(situation, set)
+        .or_else(|| is_one_of_several.then(|| "its template may be that of the replicas".to_owned()))?;
+    Some(refuse(&why).hint(declare_hint(set)))
 }
 
 /// Also applies if the cluster repairs a member by itself: one that has resynced outside of its PVC looks healthy.
@@ -234,7 +236,7 @@ fn to_objection(situation: &Situation<'_>, row: &Row, blocker: &Blocker) -> Opti
         {
             (Transient, needs_others, Some("unknown-role"))
         }
-        "roleReset" => (Permanent, KEEPS_DATA, Some("role-reset")),
+        "roleReset" | FORMER_PRIMARY => (Permanent, KEEPS_DATA, Some("role-reset")),
         "noClaim" => (Permanent, KEEPS_DATA, Some("ephemeral")),
         "claim" | "node" | "deleting" | "clusters" | "diverged" => (Permanent, KEEPS_DATA, None),
         "backup" => (Transient, "a restart would abort it", None),

@@ -62,7 +62,10 @@ data:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: maria, labels: {app: maria}}
+metadata:
+  name: maria
+  labels: {app: maria}
+  annotations: {kubectl-stateful.io/keeps-role: "true"} # the start script sets a role only on an empty volume
 spec:
   serviceName: maria
   replicas: 3

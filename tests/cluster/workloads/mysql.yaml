@@ -63,7 +63,10 @@ data:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: my, labels: {app: my}}
+metadata:
+  name: my
+  labels: {app: my}
+  annotations: {kubectl-stateful.io/keeps-role: "true"} # the start script sets a role only on an empty volume
 spec:
   serviceName: my
   replicas: 3

@@ -1,6 +1,6 @@
 # Redis with replicas, without Sentinel:
-# The role of each member is in the configuration file on its volume, so it survives a restart, also after a promotion with
-# CONFIG REWRITE. Only redis-0 starts as a master.
+# The role of each member is in the configuration file on its volume, so it survives a restart, also after a promotion.
+# Only redis-0 starts as a master.
 apiVersion: v1
 kind: Secret
 metadata: {name: redis, labels: {app: redis}}
@@ -45,7 +45,10 @@ data:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: redis, labels: {app: redis}}
+metadata:
+  name: redis
+  labels: {app: redis}
+  annotations: {kubectl-stateful.io/keeps-role: "true"} # the start script sets a role only on an empty volume
 spec:
   serviceName: redis
   replicas: 3

@@ -69,13 +69,17 @@ zone-shared:
   objects:
     Node/node-1: {metadata: {labels: {topology.kubernetes.io/zone: b}}}
     Node/node-4: {metadata: {labels: {topology.kubernetes.io/zone: a}}, status: {conditions: [{type: Ready, status: "True"}]}}
+replica-incomplete:
+  case: mysql-replica-has-wrong-replication-password
+  answers: {"gtid_executed\t1542aa7d-e5b4-11f1-a545-30ba163deffa:1-7\ngtid_mode\tON\ngtid_purged\t\nlog_bin\tON\nlog_replica_updates\tON\nlog_slave_updates\tON\nread_only\tOFF":
+    "gtid_executed\t1542aa7d-e5b4-11f1-a545-30ba163deffa:1-7,9c0e1b52-e5b4-11f1-8337-9655e88af944:1-57\ngtid_mode\tON\nlog_bin\tON\nread_only\tOFF"}
 credentials-missing:
   objects:
     SnapshotInfo/info:
       probes:
-      - {namespace: shop, pod: db-0, podUid: d9ac3947-fbbb-4783-bf79-9de5866135a9, id: postgres, answer: &no-login {failed: no credentials in container postgres}}
-      - {namespace: shop, pod: db-1, podUid: 54208318-8b3d-430e-8bef-b6ffb5f1e798, id: postgres, answer: *no-login}
-      - {namespace: shop, pod: db-2, podUid: 8410ec9f-de7f-4d1b-8c18-c529f79d1ef0, id: postgres, answer: *no-login}
+      - {namespace: shop, pod: db-0, podUid: d9ac3947-fbbb-4783-bf79-9de5866135a9, id: postgres, obstacle: &obstacle {noCredentials: postgres}, answer: &no-login {failed: no credentials in container postgres}}
+      - {namespace: shop, pod: db-1, podUid: 54208318-8b3d-430e-8bef-b6ffb5f1e798, id: postgres, obstacle: *obstacle, answer: *no-login}
+      - {namespace: shop, pod: db-2, podUid: 8410ec9f-de7f-4d1b-8c18-c529f79d1ef0, id: postgres, obstacle: *obstacle, answer: *no-login}
 
 lag-high:
   answers: {'"current_lsn": "0/7E639D0"': '"current_lsn": "0/A6639D0"'}

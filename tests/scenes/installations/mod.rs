@@ -65,7 +65,9 @@ fn wrong_screens(installation: &Installation) -> Vec<String> {
         let list: Value = serde_json::from_str(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"));
         let reports = list["items"].as_array().unwrap();
         let mut findings = reports.iter().flat_map(|report| report["findings"].as_array().unwrap());
-        if output.code != Some(0) || findings.any(|finding| finding["severity"] != "note") || !is_right(reports) {
+        // A member that cannot be queried is not examined.
+        let code = if findings.clone().any(|finding| finding["code"] == "credentials-missing") { 8 } else { 0 };
+        if output.code != Some(code) || findings.any(|finding| finding["severity"] != "note") || !is_right(reports) {
             let screen = scene.run(args).stdout;
             wrong.push(format!("== {}: {args:?} shows {:?}\n{screen}", installation.name, facts(reports)));
         }
@@ -79,7 +81,6 @@ fn wrong_screens(installation: &Installation) -> Vec<String> {
     for set in installation.sets.iter().map(name_of).filter(|set| !installation.servers.contains_key(*set)) {
         check(&["status", set], &|reports| matches!(reports, [only] if only["head"]["engine"]["engine"] == "generic"));
     }
-    // A list does not query the members.
     check(&["status"], &|reports| reports.len() == installation.sets.len());
     wrong.extend(installation.databases.iter().filter_map(|database| wrong_restart(&scene, database)));
     wrong

@@ -25,7 +25,7 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     objections.extend(switchover.primary.ignores_persisted_variables().then(|| {
         let measured = format!("persisted_globals_load is off on {}", switchover.from.pod.name);
         permanent_objection("restartsWritable", measured, "the old primary must not restart writable")
-            .allow("role-reset")
+            .hint("start the server without --persisted-globals-load=OFF")
     }));
     objections.extend(semi_sync_settings::objections(switchover));
     objections

@@ -1,6 +1,7 @@
 //! Objections to promoting a standby, and notes for the plan.
 
 use super::{Switchover, names};
+use crate::engine::OTHER_MANAGER;
 use crate::engine::postgres::server::Server;
 use crate::model::{Known, Workload};
 use crate::phrase::bytes;
@@ -345,27 +346,19 @@ fn check_archiver(switchover: &Switchover<'_>) -> Vec<Objection> {
     ]
 }
 
-/// The image does not set the role.
 fn check_image(switchover: &Switchover<'_>) -> Vec<Objection> {
-    check_role_set_by_image(switchover.request.workload)
+    check_no_repmgr(switchover.request.workload)
 }
 
-/// Refuses images that set each member's role at every start.
-pub(super) fn check_role_set_by_image(workload: &Workload) -> Vec<Objection> {
-    let sets_role = |name: &&String| name.starts_with("POSTGRESQL_REPLICATION_") || name.starts_with("REPMGR_");
-    let containers = &workload.template.containers;
-    let variable = containers.iter().flat_map(|container| &container.env_names).find(sets_role);
-    variable
-        .map(|name| {
-            permanent_objection(
-                "startUp",
-                format!("the image sets the role at every start (variable {name})"),
-                "a promoted member would restart in its old role",
-            )
-            .hint("change the primary in the chart's values")
-        })
-        .into_iter()
-        .collect()
+/// repmgr would not know of the promotion.
+pub(super) fn check_no_repmgr(workload: &Workload) -> Vec<Objection> {
+    let mut names = workload.template.containers.iter().flat_map(|container| &container.env_names);
+    let refuse = |name| {
+        let measured = format!("repmgr decides the roles (variable {name})");
+        permanent_objection(OTHER_MANAGER, measured, "a member that it has not promoted would restart as a standby")
+            .hint("repmgrd promotes a standby when the primary stops; afterwards, check that the proxy has followed")
+    };
+    names.find(|name| name.starts_with("REPMGR_")).map(refuse).into_iter().collect()
 }
 
 /// Returns the notes on the new primary.

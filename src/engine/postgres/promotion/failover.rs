@@ -100,7 +100,7 @@ impl<'a> Failover<'a> {
     }
 
     fn objections(&self) -> Vec<Objection> {
-        let mut objections = eligibility::check_role_set_by_image(self.request.workload);
+        let mut objections = eligibility::check_no_repmgr(self.request.workload);
         objections.extend(eligibility::check_replay_active(self.candidate_name(), &self.candidate));
         objections.extend(eligibility::check_major_version(&self.candidate, self.siblings.len()));
         objections.extend(self.check_most_advanced());

@@ -1,7 +1,7 @@
 //! Repairs streaming replication, so that all members stream from the given primary.
 
 use super::check::{check, is_streaming_from};
-use super::eligibility::{check_replay_active, check_role_set_by_image, permanent_objection};
+use super::eligibility::{check_no_repmgr, check_replay_active, permanent_objection};
 use super::{failover, server_state, steps};
 use crate::engine::postgres::server::Server;
 use crate::engine::{MemberServer, ProbeAnswers, Promotion, RepairRequest};
@@ -27,7 +27,7 @@ pub(in crate::engine::postgres) fn repair(
         let upstreams =
             all.filter_map(|(member, server)| request.check_upstream(answers, member, server.primary_host.as_deref()));
         repair.objections.extend(upstreams.chain(check_replay_active(name, &primary)));
-        repair.objections.extend(check_role_set_by_image(request.workload));
+        repair.objections.extend(check_no_repmgr(request.workload));
         if let Verdict::NotYet { why, .. } | Verdict::Unknown { why } | Verdict::Broken { why } =
             compare_wal(name, &primary, answers)
         {

@@ -6,5 +6,6 @@ case $info in
   *) exit_on_error 1 "${info:-$2 does not respond yet}" ;;
 esac
 expect_ok -h "$2" -p "$3" REPLICAOF "$4" "$5"
-rewrite_config -h "$2" -p "$3"
+# Its configuration file is not on a PVC, so the passwords in it end with the pod.
+send_rewrite -h "$2" -p "$3"
 ok

@@ -11,25 +11,10 @@ use crate::plan::{Objection, ObjectionKind};
 /// The `FAILOVER` command exists since 6.2.0. Scripts obey `min-replicas-to-write`, the fence with Sentinel, since 6.2.7.
 const MINIMUM_VERSION: (u32, u32, u32) = (6, 2, 7);
 
-/// Environment variables that make an image set the role at every start.
-const ROLE_VARIABLES: &[&str] = &[
-    "REDIS_REPLICATION_MODE",
-    "REDIS_MASTER_HOST",
-    "VALKEY_REPLICATION_MODE",
-    "VALKEY_PRIMARY_HOST",
-    "VALKEY_MASTER_HOST",
-];
-
 /// Returns all objections against the candidate of a switchover.
 pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let checks: [fn(&Switchover<'_>) -> Vec<Objection>; 6] = [
-        check_version,
-        check_no_failover_running,
-        check_replication,
-        check_candidate_listed,
-        check_replica_count,
-        check_image,
-    ];
+    let checks: [fn(&Switchover<'_>) -> Vec<Objection>; 5] =
+        [check_version, check_no_failover_running, check_replication, check_candidate_listed, check_replica_count];
     checks.iter().flat_map(|check| check(switchover)).collect()
 }
 
@@ -206,25 +191,6 @@ pub(super) fn check_durability(name: &str, probed_pods: &[ProbedPod<'_>]) -> Vec
     memory.into_iter().chain(persistence).map(refuse).collect()
 }
 
-fn check_image(switchover: &Switchover<'_>) -> Vec<Objection> {
-    check_role_set_by_image(switchover.request.workload, &switchover.from.container)
-}
-
-/// If the pod template sets the role, the next restart restores the old roles and creates a second master.
-pub(super) fn check_role_set_by_image(workload: &Workload, container: &ContainerName) -> Vec<Objection> {
-    let container = workload.template.containers.iter().find(|one| one.name == *container);
-    let names = container.map(|container| container.env_names.as_slice()).unwrap_or_default();
-    let variable = names.iter().find(|name| ROLE_VARIABLES.contains(&name.as_str()));
-    variable
-        .map(|name| {
-            let measured = format!("the pods start with fixed roles (environment variable {name})");
-            permanent_objection("roleSetByImage", measured, "a restart must not create a second master")
-                .hint("change the roles in the configuration that sets this variable")
-        })
-        .into_iter()
-        .collect()
-}
-
 /// After a restart with the old roles, all members would resync from the old master.
 pub(super) fn check_role_saved<'m>(
     workload: &Workload,
@@ -235,7 +201,7 @@ pub(super) fn check_role_saved<'m>(
     };
     let without = members.filter(|(member, server)| !is_saved(member, server));
     let without: Vec<&str> = without.map(|(member, _)| member.pod.name.as_str()).collect();
-    (!without.is_empty()).then(|| {
+    (!without.is_empty() && !workload.keeps_role()).then(|| {
         let measured = format!("{} {}", few(&without), agree(without.len(), "has no configuration file on a PVC"));
         permanent_objection(
             "roleReset",
@@ -243,7 +209,6 @@ pub(super) fn check_role_saved<'m>(
             "a new pod must keep the role of its member: with the old roles, writes are lost",
         )
         .hint("start the server with a configuration file on its volume")
-        .allow("role-reset")
     })
 }
 
@@ -262,8 +227,7 @@ pub(super) fn is_on_pvc(workload: &Workload, container: &ContainerName, file: &s
 
 /// Returns the notes of the plan.
 pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
-    let mut notes =
-        vec!["a `--replicaof` argument of the pods would override the new roles after a restart".to_owned()];
+    let mut notes = Vec::new();
     if let Known::Value(required @ 1..) = switchover.candidate.min_replicas {
         notes.push(format!(
             "the new master refuses writes until enough replicas are connected (min-replicas-to-write {required})"

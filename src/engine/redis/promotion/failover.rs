@@ -137,7 +137,6 @@ impl<'a> Failover<'a> {
             &self.candidate,
             self.siblings.len() + 1,
         ));
-        objections.extend(eligibility::check_role_set_by_image(self.request.workload, &self.failed_primary.container));
         objections
     }
 
@@ -216,7 +215,7 @@ impl<'a> Failover<'a> {
         promote.ensures.push(has_data(to, &self.candidate));
         Promotion {
             notes: self.notes(rejoin.is_some()),
-            before: connection_tests.chain([test_config_rewrite(to)]).collect(),
+            before: connection_tests.chain([test_config_rewrite(to, operations::REWRITE_CONFIG.with(&[]))]).collect(),
             promote: vec![promote],
             // The members have the same configuration. The AOF survives the process, but its end may not survive the node.
             restart_risk: (!self.candidate.has_aof || !self.failed_primary.node_ready).then(|| {
@@ -226,7 +225,7 @@ impl<'a> Failover<'a> {
                 )
             }),
             // A promotion that was interrupted counts as done without it.
-            after: std::iter::once(save_role(to))
+            after: std::iter::once(save_role(to, operations::REWRITE_CONFIG.with(&[])))
                 .chain(members.iter().map(|member| replicate_from(member, to, host, port)))
                 .collect(),
             rejoin,

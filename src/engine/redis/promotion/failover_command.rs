@@ -4,7 +4,7 @@ use super::check::{has_data, is_master, replicates_from};
 use super::{Switchover, eligibility};
 use crate::engine::redis::operations;
 use crate::engine::{MemberServer, Promotion};
-use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, Operation, Reversal, Step, Timeout, Undo, When};
 
 /// Timeout of a command.
 pub(super) const COMMAND_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -62,7 +62,10 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
             name(to)
         ),
         notes: eligibility::notes(switchover),
-        before: vec![test_connection(from, to, &host, &port), test_config_rewrite(to)],
+        before: vec![
+            test_connection(from, to, &host, &port),
+            test_config_rewrite(to, operations::MARK_CONFIG.with(&[])),
+        ],
         promote: vec![promote],
         after: after(switchover, &host, &port),
         in_one_batch: true,
@@ -84,9 +87,9 @@ pub(super) fn test_connection(from: &MemberServer, to: &MemberServer, host: &str
 }
 
 /// Makes a member save its configuration, including its role.
-pub(super) fn test_config_rewrite(member: &MemberServer) -> Step {
+pub(super) fn test_config_rewrite(member: &MemberServer, operation: Operation) -> Step {
     let description = format!("check that {} can save its configuration (CONFIG REWRITE)", name(member));
-    let effect = member.command(description, operations::REWRITE_CONFIG.with(&[]));
+    let effect = member.command(description, operation);
     step(
         effect,
         AppliedWhen::Idempotent,
@@ -118,14 +121,17 @@ fn after(switchover: &Switchover<'_>, host: &str, port: &str) -> Vec<Step> {
     let to = &switchover.request.candidate;
     let others = std::iter::once(switchover.from).chain(switchover.siblings.iter().map(|(member, _)| *member));
     let disconnect = switchover.from.disconnect_clients(operations::DISCONNECT_CLIENTS.with(&[]));
-    [save_role(to), disconnect].into_iter().chain(others.map(|member| replicate_from(member, to, host, port))).collect()
+    [save_role(to, operations::CLEAN_CONFIG.with(&[])), disconnect]
+        .into_iter()
+        .chain(others.map(|member| replicate_from(member, to, host, port)))
+        .collect()
 }
 
 /// Saves the role of the master. The promoting script does that too, unless it is killed.
-pub(super) fn save_role(master: &MemberServer) -> Step {
+pub(super) fn save_role(master: &MemberServer, operation: Operation) -> Step {
     let description = format!("save the new role of {} (CONFIG REWRITE)", name(master));
-    let effect = master.command(description, operations::REWRITE_CONFIG.with(&[]));
-    Step { effect, ..test_config_rewrite(master) }
+    let effect = master.command(description, operation.clone());
+    Step { effect, ..test_config_rewrite(master, operation) }
 }
 
 /// Makes a member replicate from the new master, and saves its configuration.

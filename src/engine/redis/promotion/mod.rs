@@ -25,9 +25,9 @@ mod tests;
 use super::server::Server;
 use super::topology::{ProbedPod, is_cluster};
 use crate::engine::promotion::MemberAnswers;
-use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest};
-use crate::model::{ContainerName, PodName, Workload};
-use crate::plan::{Check, Objection};
+use crate::engine::{MemberServer, OTHER_MANAGER, OldPrimary, ProbeAnswers, Promotion, PromotionRequest};
+use crate::model::{ContainerName, Known, PodName, Workload};
+use crate::plan::{Check, Objection, ObjectionKind};
 
 pub(super) use check::judge;
 pub(super) use repair::repair;
@@ -46,11 +46,8 @@ struct Switchover<'a> {
 /// Returns the objections and steps for promoting a replica.
 pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
     let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    let monitored = probed_pods.iter().find(|probed| probed.server().is_some_and(|server| server.is_monitored));
-    if let Some(probed) = monitored.filter(|_| !has_failover_manager(answers)) {
-        let measured = format!("sentinels outside the pods of this database monitor {}", probed.name());
-        let hint = "run `SENTINEL FAILOVER` on one of them; it can lose the last writes";
-        return Promotion::none(measured, "they would choose another master, and writes would be lost", Some(hint));
+    if let Some(objection) = check_no_other_sentinels(&probed_pods).filter(|_| !has_failover_manager(answers)) {
+        return Promotion { objections: vec![objection], ..Promotion::default() };
     }
     let mut promotion = if let OldPrimary::Failed(failed) = &request.old_primary {
         failover::promotion(answers, request, failed)
@@ -62,6 +59,23 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
     };
     promotion.objections.extend(eligibility::check_durability(&request.candidate.pod.name, &probed_pods));
     promotion
+}
+
+/// Sentinels in other pods are seen only by their connections.
+fn check_no_other_sentinels(probed_pods: &[ProbedPod<'_>]) -> Option<Objection> {
+    let rule = "they would choose another master, and writes would be lost";
+    probed_pods.iter().find_map(|probed| match &probed.server()?.sentinels {
+        Known::Value(0) => None,
+        Known::Value(_) => {
+            let measured = format!("sentinels outside the pods of this database monitor {}", probed.name());
+            let objection = Objection::new(OTHER_MANAGER, ObjectionKind::Permanent, measured, rule);
+            Some(objection.hint("run `SENTINEL FAILOVER` on one of them; it can lose the last writes"))
+        }
+        Known::Unknown(why) => {
+            let measured = format!("it is unknown whether sentinels monitor {} ({why})", probed.name());
+            Some(Objection::new(OTHER_MANAGER, ObjectionKind::Unknown, measured, rule))
+        }
+    })
 }
 
 /// Whether Sentinel or Redis Cluster demotes a master that returns after a failover.
@@ -82,7 +96,7 @@ pub(super) fn unsaved_role(
     if !server.file.as_ref().is_some_and(|file| eligibility::is_on_pvc(workload, container, file)) {
         return Some("it has no configuration file on a PVC".to_owned());
     }
-    eligibility::check_role_set_by_image(workload, container).pop().map(|objection| objection.measured)
+    workload.role_variable().map(|name| format!("the pods start with fixed roles (environment variable {name})"))
 }
 
 /// Finds a replica whose role is only in memory, although its configuration file survives a restart.
@@ -95,7 +109,7 @@ pub(super) fn saved_as_master(
     let server = Server::read(answers.outputs, answers.pods.iter().find(|one| one.name() == *pod)?).ok()?;
     let names_no_master = !server.in_cluster && server.replicaof_lines.value() == Some(&0);
     (names_no_master && eligibility::is_on_pvc(workload, container, server.file.as_ref()?))
-        .then(|| "its configuration file has no replicaof; run `CONFIG REWRITE` on it".to_owned())
+        .then(|| "its configuration file has no replicaof; add that line".to_owned())
 }
 
 /// Builds the checks that a member is the only master, and that no sentinel is replacing it.

@@ -1,7 +1,7 @@
 //! Repairs replication without Sentinel, so that all members replicate from the given master.
 
 use super::check::{has_data, has_highest_offset, is_master};
-use super::eligibility::{check_role_saved, check_role_set_by_image, permanent_objection};
+use super::eligibility::{check_role_saved, permanent_objection};
 use super::failover::rejoin;
 use super::failover_command::{COMMAND_TIMEOUT, replicate_from, save_role, step};
 use crate::engine::redis::operations;
@@ -29,7 +29,6 @@ pub(in crate::engine::redis) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
             let host = server.upstream.as_ref().map(|upstream| upstream.host.as_str());
             repair.objections.extend(request.check_upstream(answers, member, host));
         }
-        repair.objections.extend(check_role_set_by_image(request.workload, &to.container));
         repair.objections.extend(check_role_saved(request.workload, replicas.iter().copied().chain([(to, master)])));
         let effect = to.command(format!("promote {name} (REPLICAOF NO ONE)"), operations::PROMOTE.with(&[]));
         let undo = Undo::Impossible { why: "switch over with `kubectl stateful promote`".to_owned() };
@@ -38,7 +37,9 @@ pub(in crate::engine::redis) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
         let discarded: Vec<&str> = discarded.map(|(member, _)| member.pod.name.as_str()).collect();
         repair.promote.push(Step { requires: vec![has_highest_offset(to, &discarded)], ..promote });
     }
-    repair.after.extend((needs_promotion || request.has_leftovers).then(|| save_role(to)));
+    repair.after.extend(
+        (needs_promotion || request.has_leftovers).then(|| save_role(to, operations::REWRITE_CONFIG.with(&[]))),
+    );
     for (member, server) in &replicas {
         let upstream = server.upstream.as_ref()?;
         if probed(to)?.is_host(&upstream.host) && !needs_promotion && !request.has_leftovers {

@@ -14,6 +14,10 @@ use crate::engine::redis::topology::ProbedPod;
 use crate::engine::{MemberServer, Promotion};
 use crate::plan::{AppliedWhen, Effect, ObjectRef, Objection, ObjectionKind, Process, Step, Undo};
 
+/// The note on a side effect of every failover by Sentinel.
+pub(super) const SAVES_PASSWORDS: &str =
+    "the sentinels run CONFIG REWRITE, which saves passwords from arguments in the configuration files";
+
 /// A sentinel that monitors the failed master and lists the candidate.
 struct Sentinel<'s> {
     probed: &'s ProbedPod<'s>,
@@ -42,6 +46,7 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
     let name = sentinel.probed.name();
     Promotion {
         notes: vec![
+            SAVES_PASSWORDS.to_owned(),
             "clients that use Sentinel get the address of the new master from it".to_owned(),
             format!(
                 "the sentinels make {} a replica when it restarts, and discard data that exists only there; too few \

@@ -10,6 +10,7 @@ use super::check::{
 };
 use super::eligibility::{self, permanent_objection, transient_objection};
 use super::failover_command::step;
+use super::sentinel_failover::SAVES_PASSWORDS;
 use crate::engine::redis::operations;
 use crate::engine::redis::recognise;
 use crate::engine::redis::sentinel::MonitoredMaster;
@@ -66,7 +67,10 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
             "no data loss; writes fail with NOREPLICAS for some seconds, until the replicas have caught up and the sentinels have promoted {}",
             to.pod.name
         ),
-        notes: vec!["clients that use Sentinel get the address of the new master from it".to_owned()],
+        notes: vec![
+            "clients that use Sentinel get the address of the new master from it".to_owned(),
+            SAVES_PASSWORDS.to_owned(),
+        ],
         before: vec![raise_priority(from, to, priority)],
         fence: vec![Step { requires: vec![is_not_being_replaced(from)], ..fence(switchover, &min_replicas) }],
         promote: vec![switch_master(switchover, &sentinel)],

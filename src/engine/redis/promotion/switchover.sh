@@ -35,7 +35,8 @@ save_roles() {
       # First, because the candidate may hang. A failure is reported below.
       (rewrite_config) 3>/dev/null || true
       cli CLIENT KILL TYPE normal SKIPME yes >/dev/null
-      rewrite_config -h "$host" -p "$candidate_port"
+      # clean-config.sh removes the credentials.
+      send_rewrite -h "$host" -p "$candidate_port"
       expect_ok REPLICAOF "$name" "$candidate_port" ;;
   esac
   rewrite_config

@@ -134,13 +134,7 @@ fn an_address_that_another_replica_announces_gets_no_password() {
 }
 
 #[test]
-fn roles_set_by_environment_variables_are_refused() {
-    let mut workload = Workload::default();
-    let env_names = vec!["REDIS_REPLICATION_MODE".to_owned()];
-    workload.template.containers = vec![ContainerSpec { name: "redis".into(), env_names, ..ContainerSpec::default() }];
-    let refused = promotion_for_workload(&workload, &answers("healthy", &REDIS), "redis-0", "redis-1");
-    let expected = "the pods start with fixed roles (environment variable REDIS_REPLICATION_MODE)";
-    assert_eq!(objections(&refused), [("roleSetByImage", expected)]);
+fn every_member_must_respond() {
     let unresponsive = promotion(&answers("healthy", &REDIS[..2]), "redis-0", "redis-1");
     assert_eq!(objections(&unresponsive), [("unresponsive", "redis-2 does not respond: not queried")]);
 }

@@ -21,6 +21,7 @@ fn plan_migration(mut cluster: TestCluster) -> Plan {
     let answers = ANSWERS.iter().enumerate().map(|(ordinal, text)| {
         let pod = cluster.snapshot.pods.iter().find(|pod| pod.meta.name == format!("db-{ordinal}")).expect("a pod");
         ProbeOutput {
+            obstacle: None,
             namespace: pod.meta.namespace.clone(),
             pod: pod.name(),
             pod_uid: pod.meta.uid.clone(),

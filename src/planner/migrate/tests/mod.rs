@@ -198,7 +198,7 @@ fn a_primary_is_migrated_only_with_an_override() {
     let refusal = plan_migration(&cluster(|_| ()), "db-0", &Migrate::default()).unwrap_err();
     let objection = &refusal.objections[0];
     assert_eq!((objection.code, objection.allow), ("unsafe", Some("downtime")));
-    assert!(objection.hint.as_deref().unwrap_or_default().contains("promote"), "{objection:?}");
+    assert!(objection.hint.as_deref().unwrap_or_default().contains("no Service leads only to db-0"), "{objection:?}");
     let allowed = Migrate { allowed: vec!["downtime".to_owned()], ..Migrate::default() };
     assert!(plan_migration(&cluster(|_| ()), "db-0", &allowed).is_ok());
 }

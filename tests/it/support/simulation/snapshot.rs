@@ -49,7 +49,7 @@ impl World {
                 let ended = |stdout| Answer::Ended { exit_code: 0, stdout, stderr: String::new() };
                 let answer = self.probe(*member).map_or(Answer::Failed("no response".into()), ended);
                 let (pod, pod_uid) = (pod.name(), pod.meta.uid.clone());
-                ProbeOutput { namespace: "shop".into(), pod, pod_uid, id: "postgres".into(), answer }
+                ProbeOutput { obstacle: None, namespace: "shop".into(), pod, pod_uid, id: "postgres".into(), answer }
             }));
         }
         if let Some((name, run, phase)) = self.helper.as_ref().filter(|_| reads.helper_pods) {
@@ -98,7 +98,12 @@ impl World {
         };
         if self.shows_database {
             let (name, image) = ("postgres".into(), "postgres:17".into());
-            set.template.containers.push(ContainerSpec { name, image, ..ContainerSpec::default() });
+            set.template.containers.push(ContainerSpec {
+                name,
+                image,
+                uses_image_entrypoint: true,
+                ..ContainerSpec::default()
+            });
             set.claim_templates.push(ClaimTemplate { name: "data".into(), ..ClaimTemplate::default() });
             set.service = "db".into();
         }
