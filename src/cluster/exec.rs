@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use kube::Api;
 use kube::api::{AttachParams, AttachedProcess};
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::{oneshot, watch};
 
 pub(super) use shell::IdleShells;
@@ -65,8 +65,8 @@ enum ExecError {
 enum Input<'a> {
     /// Stdin stays open after the text: older API servers can only close it together with the connection.
     KeepOpen(&'a [u8]),
-    /// Stdin is closed after the text.
-    ThenClose(&'a [u8]),
+    /// Stdin is closed, to make the command give up. Before Kubernetes 1.30, its result is lost with the connection.
+    Close,
 }
 
 impl Cluster {
@@ -81,7 +81,7 @@ impl Cluster {
         with_timeout(timeout, run).await.unwrap_or_else(|error| Answer::Failed(error.to_string()))
     }
 
-    /// Runs a command in a pod with `text` as its standard input and returns its output, or a failure after `timeout`.
+    /// Runs a command in a pod with `text` on its standard input, which stays open, and returns its output, or a failure after `timeout`.
     pub(crate) async fn exec_with_input(
         &self,
         namespace: &Namespace,
@@ -92,7 +92,7 @@ impl Cluster {
     ) -> Answer {
         let run = async {
             let command = self.start_command(namespace, pod, probe, None, true).await?;
-            command.wait_with_output(async { Input::ThenClose(text) }, |_| ()).await
+            command.wait_with_output(async { Input::KeepOpen(text) }, |_| ()).await
         };
         with_timeout(timeout, run).await.unwrap_or_else(|error| Answer::Failed(error.to_string()))
     }
@@ -114,8 +114,8 @@ impl Cluster {
         outcome(probe, with_timeout(timeout, run).await)
     }
 
-    /// Runs a command in a pod with `text` as its standard input, passes each line of its output to `on_line`, and returns its exit code.
-    /// There is no time limit: drop the future to cancel it. It must print a line more often than every [`IDLE_TIMEOUT`].
+    /// Runs a command in a pod with `text` on its standard input, which stays open, passes each line of its output to `on_line`, and returns
+    /// its exit code. There is no time limit: drop the future to cancel it. It must print a line more often than every [`IDLE_TIMEOUT`].
     ///
     /// # Errors
     /// If the command cannot be started, or its result is unknown.
@@ -154,11 +154,11 @@ impl Cluster {
             result
         };
         let request = async {
-            let (Ok(_), Ok(since)) = (acting_ready.await, waiting_ready.await) else { return Input::ThenClose(b"") };
+            let (Ok(_), Ok(since)) = (acting_ready.await, waiting_ready.await) else { return Input::Close };
             if first.await && still_waits.get() && since.elapsed() < MAX_READY_AGE {
                 Input::KeepOpen(b"act\n")
             } else {
-                Input::ThenClose(b"")
+                Input::Close
             }
         };
         let act = async {
@@ -235,7 +235,7 @@ impl RunningCommand {
             write_until(&mut ended, stdin.write_all(script.unwrap_or_default().as_bytes())).await;
             match input.await {
                 Input::KeepOpen(text) => write_until(&mut ended, stdin.write_all(text)).await,
-                Input::ThenClose(text) => write_until(&mut ended, write_and_close(&mut stdin, text)).await,
+                Input::Close => write_until(&mut ended, stdin.shutdown()).await,
             }
             Some(stdin)
         };
@@ -255,9 +255,9 @@ impl RunningCommand {
         let (status, stdin) = (process.take_status(), process.stdin());
         let (running, mut ended) = watch::channel(());
         let write = async {
-            if let Some(mut stdin) = stdin {
-                write_until(&mut ended, write_and_close(&mut stdin, text)).await;
-            }
+            let mut stdin = stdin?;
+            write_until(&mut ended, stdin.write_all(text)).await;
+            Some(stdin)
         };
         let (stdout, stderr) = (process.stdout(), process.stderr());
         let read_stdout = async {
@@ -291,11 +291,6 @@ async fn write_until(ended: &mut watch::Receiver<()>, write: impl Future<Output 
         _ = write => {}
         _ = ended.changed() => {}
     }
-}
-
-async fn write_and_close(stdin: &mut (impl AsyncWrite + Unpin), text: &[u8]) -> std::io::Result<()> {
-    stdin.write_all(text).await?;
-    stdin.shutdown().await
 }
 
 /// Returns a function that waits for the line `ready`, and the time at which it came. The receiver fails if the command ends before.

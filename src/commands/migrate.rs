@@ -64,7 +64,7 @@ pub struct Args {
     /// How long to retry an eviction that a PodDisruptionBudget refuses [default: the pod's grace period plus 1m]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     evict_timeout: Option<Duration>,
-    /// Image of the pods that copy the volumes: needs sh, cat, chmod and mv [default: the image of the member]
+    /// Image of the pods that copy the volumes: needs sh, head, wc, chmod and mv [default: the image of the member]
     #[arg(long, value_name = "IMAGE")]
     helper_image: Option<String>,
     /// Limit the bandwidth of the copy, in bytes per second, for example 50MiB [default: no limit]

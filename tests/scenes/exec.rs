@@ -111,10 +111,12 @@ pub(crate) fn restore_command(argv: Vec<String>, stdin: String) -> (Vec<String>,
     (restored, rest.to_owned())
 }
 
-/// Whether a script and the line that it reads, if any, have arrived. The program keeps the standard input open.
+/// Whether a script and the line that it reads, if any, or the request of a mover have arrived. The program keeps the standard input open.
 fn is_complete(stdin: &[u8]) -> bool {
     let stdin = String::from_utf8_lossy(stdin);
-    let Some((script, rest)) = stdin.split_once("\nkubectl-stateful\n") else { return false };
+    let Some((script, rest)) = stdin.split_once("\nkubectl-stateful\n") else {
+        return stdin.starts_with('{') && stdin.ends_with("}\n");
+    };
     script.contains("\nexec </dev/null\n") || rest.contains('\n')
 }
 

@@ -205,7 +205,7 @@ impl VolumeCopy<'_> {
             // A lost connection looks like the end of the input.
             let size = program.len();
             let install_script = format!(
-                "new={file}.$$; cat >$new && [ $(wc -c <$new) -eq {size} ] && chmod 755 $new && mv $new {file}"
+                "new={file}.$$; head -c {size} >$new && [ $(wc -c <$new) -eq {size} ] && chmod 755 $new && mv $new {file}"
             );
             match self
                 .cluster
@@ -216,7 +216,7 @@ impl VolumeCopy<'_> {
                 Answer::Ended { exit_code, stderr, .. } => {
                     let why = stderr.lines().next().unwrap_or("no error output").to_owned();
                     return Err(CopyError::Refused(format!(
-                        "cannot install the mover in {pod} ({exit_code}: {why}): its image needs `sh`, `cat`, `wc`, `chmod` \
+                        "cannot install the mover in {pod} ({exit_code}: {why}): its image needs `sh`, `head`, `wc`, `chmod` \
                          and `mv`; pass another one with --helper-image"
                     )));
                 }
