@@ -12,11 +12,10 @@ use crate::model::{Code, Finding, Known, PodManagement, Remedy, Role, Severity, 
 use crate::phrase;
 
 /// Findings whose remedies start a member with the data that it had when it went down.
-const KEEP_MEMBER_DOWN: [Code; 9] = [
+const KEEP_MEMBER_DOWN: [Code; 8] = [
     Code::PodMissing,
     Code::PodPending,
     Code::VolumeOnOtherNode,
-    Code::VolumeNodeTainted,
     Code::VolumeLabelDiffers,
     Code::NodeNotReady,
     Code::VolumeNotAttached,

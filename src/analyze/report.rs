@@ -50,8 +50,13 @@ impl Report {
             finding.severity != Severity::Note
                 || matches!(finding.code, Code::NotRead | Code::ProbeFailed | Code::CredentialsMissing)
         };
-        if let Some(finding) = self.first_problem().or_else(|| self.findings.iter().find(is_doubt)) {
+        if let Some(finding) = self.first_problem() {
             return Some(finding.summary().to_owned());
+        }
+        // What a probe could not measure matters more than a kind of object that was not read.
+        if let Some(finding) = self.findings.iter().filter(is_doubt).min_by_key(|finding| finding.code == Code::NotRead)
+        {
+            return Some(finding.message.clone());
         }
         if ready != replicas || !alarm.is_empty() {
             return Some(format!("{alarm}{ready}/{replicas} ready"));

@@ -94,24 +94,24 @@ fn check_volume(
     findings.add_optional(check_run_taint(context, pvc, volume));
 }
 
-/// Reports a volume that a migration or a failover blocks, by a taint of its node or by its label. That takes seconds, unless the run was interrupted.
+/// Reports a volume that a failover has fenced, or whose node a run blocks with a taint. That takes seconds, unless the run was interrupted.
 fn check_run_taint(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<RawFinding> {
-    let taint = node_access::candidates(context.index, volume)
-        .find_map(|node| Some((&node.meta.name, node_access::blocking_run(node)?)));
-    let (predicate, why) = match taint {
-        Some((node, run)) => (
-            format!("is pinned to {node}, which is blocked by {run}"),
-            "a pod that stops there cannot start again until the taint is removed",
-        ),
-        None if volume.is_fenced() => (
-            "is fenced by a failover".to_owned(),
-            "its pod would start as a second primary, so it is kept from starting",
-        ),
-        None => return None,
-    };
+    let finding = |predicate| volume_finding(Severity::Warning, Code::VolumeNodeTainted, pvc, volume, predicate);
+    if volume.is_fenced() {
+        let meta = &context.workload.meta;
+        return Some(
+            finding("is fenced by a failover".to_owned())
+                .why(
+                    "its pod would start as a second primary; the fence is lifted when it rejoins, so do not remove it",
+                )
+                .next(kubectl("stateful history {} -n {}", &[&meta.name, &meta.namespace])),
+        );
+    }
+    let (node, run) = node_access::candidates(context.index, volume)
+        .find_map(|node| Some((&node.meta.name, node_access::blocking_run(node)?)))?;
     Some(
-        volume_finding(Severity::Warning, Code::VolumeNodeTainted, pvc, volume, predicate)
-            .why(why)
+        finding(format!("is pinned to {node}, which is blocked by {run}"))
+            .why("a pod that stops there cannot start again until that run has ended")
             // The run may belong to any namespace.
             .next(kubectl("stateful status -A", &[])),
     )

@@ -291,7 +291,10 @@ pub(super) fn interim_notes(situation: &Situation<'_>, failed: &FailedPrimary, t
 /// A note if the failed primary may still serve clients, although it does not respond to probes.
 fn still_running_note(failed: &FailedPrimary) -> Option<String> {
     failed.server.as_ref().map(|_| {
-        format!("the container of {} still runs: what clients commit there until it stops is not counted", failed.pod)
+        format!(
+            "the container of {} may still run: what clients commit there until it stops is not counted",
+            failed.pod
+        )
     })
 }
 
