@@ -147,19 +147,33 @@ impl Case {
     fn suggestion(&self) -> Option<Vec<String>> {
         let status = self.scene.status("db");
         let finding = status["findings"].as_array()?.iter().find(|finding| finding["code"] == "unfinished-run")?;
+        if let Some(action) = finding["options"][0]["action"].as_str().filter(|action| action.contains("override")) {
+            return Some([action.split('`').nth(1)?, "db", "--yes"].map(str::to_owned).into());
+        }
         let words = finding["next"].as_str().unwrap_or("no command").split(' ').skip(2);
         Some(words.take_while(|word| *word != "-n").map(str::to_owned).chain(["--yes".to_owned()]).collect())
     }
 
-    /// Runs the command that `status` suggests, which must succeed. An undo needs only the source node.
+    /// Runs the command that `status` suggests. It must succeed, or name the override that `status` has announced. An undo needs only the source node.
     fn follow_suggestion(&mut self) {
         let needs_target = self.suggestion().is_some_and(|command| command != ["undo", "db", "--yes"]);
         self.scene
             .cluster(|cluster| NODES.iter().take(1 + usize::from(needs_target)).for_each(|node| boot(cluster, node)));
         let Some(command) = self.suggestion() else { return };
+        let needs_override = self.scene.status("db").to_string().contains("needs an override");
+        let mut output = self.follow(&command);
+        if needs_override {
+            let (_, named) = output.stderr.split_once(&format!("`{} --allow ", command[0])).expect("an override");
+            let check = named.split('`').next().unwrap_or_default();
+            output = self.follow(&[command, vec![format!("--allow={check}")]].concat());
+        }
+        assert_eq!((output.code, self.suggestion()), (Some(0), None));
+    }
+
+    fn follow(&mut self, command: &[String]) -> Output {
         let output = self.scene.run(&command.iter().map(String::as_str).collect::<Vec<_>>());
         self.history.push(format!("{command:?}, as suggested: {:?}\n{}", output.code, progress(&output)));
-        assert_eq!((output.code, self.suggestion()), (Some(0), None));
+        output
     }
 
     fn assert_no_write_is_lost(&self) {
