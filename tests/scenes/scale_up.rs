@@ -117,7 +117,7 @@ fn etcd_member_that_could_not_join_is_refused() {
     assert_refused(
         &etcd("new", 2, 2).0,
         &[&ETCD_UP[..], &["--allow", "self-join"]].concat(),
-        "not bootstrap a new one",
+        "set --initial-cluster-state=existing",
     );
     assert_refused(&etcd("existing", 1, 1).0, &ETCD_UP, "has 3 members; with etcd-1 there are 2");
 }
