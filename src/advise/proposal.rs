@@ -106,7 +106,6 @@ impl Checker<'_> {
 
     /// The reasons against a proposal; `None` if it does not apply to any member.
     fn objections(&self, proposal: &Proposal) -> Option<Vec<Objection>> {
-        let allowed = Vec::new();
         let situation = self.situation(self.set)?;
         let (id, now) = (RunId(String::new()), self.snapshot.taken_at);
         let promoted = |request: &Promote| self.situation(&planner::promoted_set(&situation, request).meta.uid);
@@ -116,7 +115,7 @@ impl Checker<'_> {
             Proposal::Migrate(pod, strategy) => {
                 let request = Migrate {
                     strategy: *strategy,
-                    allowed,
+                    allowed: Vec::new(),
                     may_stay: *strategy == Strategy::Rebuild,
                     ..Migrate::default()
                 };
@@ -124,11 +123,11 @@ impl Checker<'_> {
             }
             // A cleanup is not urgent: its command tells the user to wait.
             Proposal::Finish(pod) => {
-                let objections = objections_to(planner::finish(&of_member(pod)?, pod, &allowed, id, now));
+                let objections = objections_to(planner::finish(&of_member(pod)?, pod, &[], id, now));
                 Some(objections.into_iter().filter(|one| one.kind != ObjectionKind::Transient).collect())
             }
             Proposal::Repair(primary) => {
-                let request = Promote { last_promoted, allowed, ..Promote::default() };
+                let request = Promote { last_promoted, ..Promote::default() };
                 let situation = promoted(&request)?;
                 let members =
                     situation.statefulsets().flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal)));
@@ -145,7 +144,7 @@ impl Checker<'_> {
                     (Revert { set, images, passed: Vec::new(), from: None }, to)
                 });
                 let rolling = planner::select_pods(&situation, RestartKind::Rollout, None, revert);
-                Some(rollout_objections(&situation, &Restart { rolling, allowed }))
+                Some(rollout_objections(&situation, &Restart { rolling, allowed: Vec::new() }))
             }
             Proposal::Resize(name, bytes, template) => {
                 let set = situation.statefulsets().find(|set| set.name() == *name)?;
@@ -156,16 +155,15 @@ impl Checker<'_> {
                 let mut rolling = planner::select_pods(&situation, RestartKind::Expansion, None, None);
                 rolling.storage =
                     Some(StorageChange::new(set.name(), VolumeChange { template, bytes: Some(*bytes), class: None }));
-                Some(rollout_objections(&situation, &Restart { rolling, allowed }))
+                Some(rollout_objections(&situation, &Restart { rolling, allowed: Vec::new() }))
             }
             Proposal::Hold => {
                 let rolling = planner::select_pods(&situation, RestartKind::Canary, None, None);
-                Some(rollout_objections(&situation, &Restart { rolling, allowed }))
+                Some(rollout_objections(&situation, &Restart { rolling, allowed: Vec::new() }))
             }
             // The plan itself needs the data loss, which only the command measures.
             Proposal::Failover => {
-                let request =
-                    Promote { failover: Some(AcceptedLoss::Confirm), last_promoted, allowed, ..Promote::default() };
+                let request = Promote { failover: Some(AcceptedLoss::Confirm), last_promoted, ..Promote::default() };
                 match planner::candidates(&promoted(&request)?, &request) {
                     Ok(candidates) => candidates.into_iter().next().map(|best| best.objections),
                     Err(refusal) => Some(refusal.objections),

@@ -27,7 +27,7 @@ struct ReplicationCheck<'s, 'a> {
 /// The replication state, combined from the reports of all members.
 pub(super) struct ReplicationState<'a> {
     pub(super) leadership: Leadership<'a>,
-    /// Whether the primary is unknown only because there are no credentials for it.
+    /// Whether the primary is unknown only because it could not be queried.
     pub(super) is_primary_unqueried: bool,
     /// Members with another timeline or cluster ID than the primary, and a description of the difference.
     pub(super) diverged: Vec<(&'a Member, String)>,

@@ -110,8 +110,8 @@ fn find_pods_behind_fence(context: &SetContext<'_>, findings: &mut Findings) {
 /// Failed primaries whose failover has ended before they rejoined.
 fn find_fences(context: &SetContext<'_>, topology: &Topology, needs_fence: bool, findings: &mut Findings) {
     let responds = |pod: &PodName| topology.member(pod).is_some_and(|one| one.role.value().is_some());
-    for (pod, (finding, removals)) in &fences(context) {
-        let (finding, remove) = (finding.clone(), removals.join(" && "));
+    for (pod, (finding, removals)) in fences(context) {
+        let (pod, remove) = (&pod, removals.join(" && "));
         let others_respond = context.ordinals.iter().all(|other| other.name == *pod || responds(&other.name));
         let risk = format!("without the fence, {pod} could start as a second primary");
         findings.add(match topology.primaries().next() {

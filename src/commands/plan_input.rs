@@ -4,8 +4,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use super::Context;
-use super::change::RBAC_HINT;
-use super::change::{Change, ChangeArgs};
+use super::change::{Change, ChangeArgs, RBAC_HINT};
 use super::engine_args::EngineArgs;
 use super::journal_args::resume_hint;
 use super::namespace_args::parse_single_name;

@@ -2,8 +2,7 @@
 
 use serde::Serialize;
 
-use super::{Code, Obstacle};
-use super::{Finding, Known, Part, PodName, Workload};
+use super::{Code, Finding, Known, Obstacle, Part, PodName, Workload};
 
 /// The detected engine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
