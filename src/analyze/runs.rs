@@ -30,7 +30,7 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
                 None => (Severity::Warning, "no other change can start before".to_owned()),
             };
             finding(severity, Code::UnfinishedRun, unfinished.clone())
-                .why(format!("{blocked} `resume` or `undo`; changes still in effect: {changes}"))
+                .why(format!("{blocked} `{verb}`; changes still in effect: {changes}"))
                 .next(context.command("stateful {} {}", &[&verb, &name]))
         };
         findings.add(match run.state {

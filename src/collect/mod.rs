@@ -202,8 +202,7 @@ pub async fn read_part(
             read::<wire::VolumeAttachment>(cluster, &Scope::All, Filter::default(), Keep::Nothing).await?;
         snapshot.merge(attachments.snapshot);
     }
-    // Members may address each other by Services.
-    if reads.services || reads.members && only_name.is_none() {
+    if reads.services {
         let services = read::<wire::Service>(cluster, &request.scope, Filter::default(), Keep::Nothing).await?;
         snapshot.merge(services.snapshot);
     }
@@ -212,7 +211,18 @@ pub async fn read_part(
         snapshot.merge(slices.snapshot);
     }
     if reads.members {
-        let probes = probe_databases(cluster, request, &snapshot).await;
+        // Members may address each other by Services. Read beside the probes, they do not prolong a pause of writes.
+        let services = async {
+            if reads.services {
+                Ok(Collected::default())
+            } else {
+                read::<wire::Service>(cluster, &request.scope, Filter::default(), Keep::Nothing).await
+            }
+        };
+        let (probes, services) = tokio::join!(probe_databases(cluster, request, &snapshot), services);
+        let mut collected = Collected { snapshot, ..Collected::default() };
+        collected.merge_or_record_gap(Resource::Services, services)?;
+        snapshot = collected.snapshot;
         snapshot.merge(probes);
     }
     snapshot.sort();

@@ -23,11 +23,13 @@ use super::journal_args::{
     JournalArgs, LOCAL_HINT, journal_failure, resume_hint, warn_unreadable_journals, with_recovery_hints,
 };
 use crate::cluster::{Cluster, RequestMode, parse_duration};
+use crate::execute::ExecutionTarget;
 use crate::execute::{ExecutionOptions, Interrupt, LiveCluster, SendError, StopReason, execute};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals, RunJournal};
 use crate::model::Namespace;
 use crate::phrase;
+use crate::plan::RequiredReads;
 use crate::plan::{
     Approved, Confirmation, Consent, Effect, Event, Permission, Plan, RunId, Step, Timeout, WorkloadRef,
 };
@@ -251,8 +253,16 @@ impl Change<'_> {
         if outcome.is_ok() && run.plan.is_recreation() {
             self.pass_on_journals(journals).await;
         }
+        // Its journal was deleted with it, so neither `resume` nor `undo` would find the run.
+        let is_deleted = async || {
+            let found = Box::pin(target.observe(RequiredReads::default())).await;
+            found.is_ok_and(|snapshot| snapshot.workloads.iter().all(|set| set.meta.uid != run.plan.workload.uid))
+        };
         match outcome {
             Ok(()) => self.report_done(&run),
+            Err(stop) if !run.plan.is_recreation() && is_deleted().await => {
+                Err(report::orphaned_run_failure(&stop, &run))
+            }
             Err(stop) if should_roll_back(&run, &stop) => self.roll_back(&stop, &run, journals).await,
             Err(StopReason::Failed { why, .. }) if run.is_restart_without_leftovers() => {
                 self.close_failed_restart(&run, &why, journals).await

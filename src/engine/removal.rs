@@ -164,12 +164,8 @@ pub(super) fn other_cluster(name: &PodName) -> Objection {
 /// The reason not to remove a replica, or a member that is down, from which others replicate; `hint` says how to move them.
 ///
 /// A member that is down lists no replicas, so their configured sources count, too.
-pub(super) fn check_no_followers(
-    topology: &Topology,
-    name: &PodName,
-    ip: Option<&str>,
-    hint: &str,
-) -> Option<Objection> {
+pub(super) fn check_no_followers(answers: &ProbeAnswers<'_>, name: &PodName, hint: &str) -> Option<Objection> {
+    let topology = answers.topology;
     let member = topology.member(name);
     if member
         .and_then(|member| member.role.value())
@@ -177,7 +173,9 @@ pub(super) fn check_no_followers(
     {
         return None;
     }
-    let is_own = |host: &str| Some(host) == ip || host.split('.').next() == Some(name.as_str());
+    let pod = answers.pods.iter().find(|pod| pod.name() == *name);
+    let is_own =
+        |host: &str| pod.map_or_else(|| host.split('.').next() == Some(name.as_str()), |pod| pod.is_host(host));
     let configured = topology.members.iter().filter(|other| other.source.as_deref().is_some_and(is_own));
     let listed = member.and_then(|member| member.followers.clone());
     let followers = listed.unwrap_or_else(|| configured.map(|other| other.pod.to_string()).collect());

@@ -164,12 +164,12 @@ impl Members<'_, '_> {
                 format!("{} is the primary", primary.pod),
                 "the primary cannot be removed: writes would stop, and the latest ones could be lost",
             )
-            .hint(self.switchover_hint()),
+            .hint(self.switchover_hint(&primary.pod)),
         )
     }
 
     /// How to make a remaining member the primary.
-    fn switchover_hint(&self) -> String {
+    fn switchover_hint(&self, primary: &PodName) -> String {
         let hint = if self.replicas == 0 && !self.is_last() {
             "first make a member of another StatefulSet the primary".to_owned()
         } else {
@@ -177,6 +177,9 @@ impl Members<'_, '_> {
         };
         if self.situation.engine.promoter.is_none() {
             return self.situation.engine.leader_transfer_hint.map_or(hint.clone(), |how| format!("{hint}: {how}"));
+        }
+        if let Some(why) = super::promote::why_primary_stays(self.situation, primary, &[]) {
+            return format!("keep {primary}, because a switchover is not possible: {why}");
         }
         let set = self.situation.workload;
         format!(

@@ -94,3 +94,29 @@ fn switches_over(namespace: &Namespace) {
     let safe = loops.end_without_loss("node-read-0", &members, &|pod| WRITERS.read(namespace, pod));
     proves(format!("{} switchovers by sentinels between the StatefulSets: {safe}", turns.len()));
 }
+
+#[test]
+fn members_that_announce_services_and_ignore_the_lag_switch_over() {
+    let namespace = Namespace::new("sentinel-services");
+    let members = ["node-0", "node-1", "node-2"];
+    for pod in members {
+        namespace.apply(&format!(
+            "{{apiVersion: v1, kind: Service, metadata: {{name: at-{pod}}}, spec: {{publishNotReadyAddresses: true, \
+             selector: {{statefulset.kubernetes.io/pod-name: {pod}}}, ports: [{{name: r, port: 6379}}, {{name: s, port: 26379}}]}}}}"
+        ));
+    }
+    let manifest = workload("redis-sentinel")
+        .replace("$HOSTNAME.node", "$(getent hosts at-$HOSTNAME | cut -d' ' -f1)")
+        .replace("echo node-0.node", "getent hosts at-node-0 | cut -d' ' -f1")
+        .replace("in node-*)", "in [0-9]*)")
+        .replace("--appendonly yes", "--appendonly yes --min-replicas-max-lag 0");
+    namespace.start(&manifest, "node", 3);
+    namespace.until("node", "three sentinels", |report| is_healthy(report, "node-0"));
+    let master =
+        "-h $(redis-cli -h node-2.node -p 26379 SENTINEL GET-MASTER-ADDR-BY-NAME mymaster 2>/dev/null | head -n 1)";
+    let loops = WRITERS.begin(&namespace, "node-0", master, &members);
+    namespace.changes(&["promote", "node", "--to", "node-1", "--yes"]);
+    loops.until_written(20);
+    assert!(redis_cli(&namespace, "node-0", "CONFIG GET min-replicas-max-lag").ends_with("\n0"));
+    proves(loops.end_without_loss("node-1", &members, &|pod| WRITERS.read(&namespace, pod)));
+}

@@ -94,3 +94,28 @@ fn a_member_that_has_started_on_its_old_node_keeps_its_volume() {
     assert_runs_on(&scene, "node-1", &output);
     assert_no_leftovers(&scene);
 }
+
+#[test]
+fn a_migration_whose_statefulset_is_deleted_tells_how_to_free_the_node() {
+    let scene = scheduled_scene(&["data"]);
+    scene.exec(|cluster, call| {
+        if cluster.find("nodes/node-1").is_some_and(|node| node["spec"]["taints"][0].is_object())
+            && cluster.find("statefulsets/db").is_some()
+        {
+            cluster.remove("statefulsets/db");
+        }
+        cluster.run_command(call)
+    });
+    let output = scene.run(&MIGRATE).expect_exit(5);
+    assert!(!output.contains("stateful resume") && !output.contains("stateful undo"), "{output:?}");
+    let commands = output
+        .stderr
+        .split('`')
+        .filter(|text| text.starts_with("kubectl uncordon") || text.starts_with("kubectl taint"));
+    for command in commands {
+        scene.shell(command).expect_exit(0);
+    }
+    for node in ["nodes/node-1", "nodes/node-4"].map(|node| scene.object(node)) {
+        assert!(node["spec"]["taints"][0].is_null() && node["spec"]["unschedulable"] != true, "{node}\n{output:?}");
+    }
+}

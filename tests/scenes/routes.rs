@@ -118,3 +118,10 @@ fn a_service_that_has_led_to_the_primary_and_leads_to_a_replica_is_critical() {
     add("cache-1", "redis-1");
     assert!(!codes(&scene.status("redis")).contains(&"writes-to-replica"));
 }
+
+#[test]
+fn scale_down_suggests_no_switchover_that_would_be_refused() {
+    let scene = without_write_service(two_sets());
+    let refused = scene.run(&["scale-down", "db", "--replicas", "0", "--to-zero", "--yes"]).expect_exit(4);
+    assert!(refused.contains("a switchover is not possible") && !refused.contains("stateful promote"), "{refused:?}");
+}

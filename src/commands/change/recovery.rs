@@ -172,6 +172,9 @@ impl Change<'_> {
         if let Some(why) = run.irreversible_reason().filter(|_| !is_overridden) {
             let WorkloadRef { name, namespace, .. } = &journals.workload;
             let message = format!("run {id} is past its point of no return");
+            if run.plan.is_failover() {
+                return refuse(format!("{message}: the old primary can only return as a replica"), None);
+            }
             // Text from a journal is never a hint.
             let Goal::Promote { from: Some(from), failover: false, .. } = &run.plan.goal else {
                 let hint =

@@ -8,7 +8,9 @@ use crate::commands::journal_args::{resume_hint, with_recovery_hints};
 use crate::execute::StopReason;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalError, Journals};
+use crate::model::HELPER_LABEL;
 use crate::phrase;
+use crate::plan::Effect;
 use crate::plan::{Event, Goal, JournalEvent, Plan, Progress as StepProgress, Run, Stage, WorkloadRef};
 use crate::planner::Refusal;
 use crate::ui::{Progress, Written};
@@ -196,4 +198,39 @@ fn write_pause_duration(run: &Run) -> Option<Duration> {
     let (first, last) =
         (at(&JournalEvent::Began { step: pause.first })?, at(&JournalEvent::Done { step: pause.end() })?);
     Duration::try_from(last.duration_since(first)).ok()
+}
+
+/// The failure of a run whose StatefulSet was deleted, with the commands that remove what it has left on nodes.
+pub(super) fn orphaned_run_failure(stop: &StopReason, run: &Run) -> Failure {
+    let (kind, message) = describe_stop(stop, run);
+    let id = run.plan.original_run();
+    let hint = |effect: &Effect| {
+        let free = |command: String| Some(format!("let pods start on its node again: `{command}`"));
+        if let Effect::Cordon { node, cordoned: true } = effect {
+            return free(phrase::kubectl("uncordon {}", &[&node.name]));
+        }
+        let Effect::Relocate { stage, relocation } = effect else { return None };
+        let source = &relocation.source.node.name;
+        if *stage == Stage::Prepare {
+            let list =
+                phrase::kubectl("get pods,pvc,pv -l {}={} -n {}", &[&HELPER_LABEL, id, &run.plan.workload.namespace]);
+            Some(format!("all volumes are kept; `{list}` lists the copies"))
+        } else if *stage == Stage::Cordon {
+            free(phrase::kubectl("uncordon {}", &[source]))
+        } else if *stage == Stage::BlockNode {
+            free(phrase::kubectl("taint nodes {} {}-", &[source, &id.relocation_taint()]))
+        } else if *stage == Stage::Reserve && !relocation.is_in_place() {
+            free(phrase::kubectl("taint nodes {} {}-", &[&relocation.target.node.name, &id.relocation_taint()]))
+        } else {
+            None
+        }
+    };
+    let is_unblocked =
+        run.plan.stage(Stage::UnblockNode).is_some_and(|(step, _)| run.progress(step) == StepProgress::Done);
+    let is_removed = |effect: &&Effect| {
+        is_unblocked && matches!(effect, Effect::Relocate { stage: Stage::BlockNode | Stage::Reserve, .. })
+    };
+    let started = run.plan.steps.iter().enumerate().filter(|(index, _)| run.progress(*index) != StepProgress::Waiting);
+    let hints = started.map(|(_, step)| &step.effect).filter(|effect| !is_removed(effect)).filter_map(hint);
+    hints.fold(Failure::new(kind, message), Failure::hint)
 }

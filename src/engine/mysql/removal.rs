@@ -42,7 +42,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 /// Removing a replica would stop its own replicas and discard its errant transactions.
 fn replica_removal(answers: &ProbeAnswers<'_>, probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>) -> Removal {
     let hint = "make them replicate from the primary first (`CHANGE REPLICATION SOURCE TO`, `CHANGE MASTER TO`)";
-    let objections = check_no_followers(answers.topology, &probed.pod.name(), probed.pod.ip.as_deref(), hint)
+    let objections = check_no_followers(answers, &probed.pod.name(), hint)
         .into_iter()
         .chain(check_no_errant_transactions(answers, probed_pods, probed))
         .collect();

@@ -35,10 +35,7 @@ pub(super) const ENGINE: Engine = Engine {
     recognition: &Characteristics,
     probes: |_, _, container| vec![postgres::probe(container), rest::probe(container)],
     read,
-    removal: RemovalMethod::Steps(
-        |answers, request| removal::removal(answers.topology, request),
-        |check, answers| removal::judge(check, answers.topology),
-    ),
+    removal: RemovalMethod::Steps(removal::removal, |check, answers| removal::judge(check, answers.topology)),
     resync: Resync::Planned(|_, _| super::Rebuild::default()),
     promoter: Some(Promoter {
         judge: |check, answers| promotion::judge(check, answers.topology),

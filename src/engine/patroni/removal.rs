@@ -1,16 +1,18 @@
 //! Removal of a member: after its pod is deleted, Patroni drops it from the cluster once its `ttl` expires.
 
+use crate::engine::ProbeAnswers;
 use crate::engine::{Removal, RemovalRequest, postgres};
 use crate::model::{Code, Known, Topology};
 use crate::plan::{Check, EngineCheck, Objection, ObjectionKind, Verdict};
 
 /// Plans the removal of a member. Patroni drops the member's slot itself.
-pub(super) fn removal(topology: &Topology, request: &RemovalRequest<'_>) -> Removal {
+pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
+    let topology = answers.topology;
     let member = topology.member(&request.name);
     let name = member.and_then(|member| member.name.as_deref()).unwrap_or(request.name.as_str());
     let description = format!("Patroni no longer lists {name}");
     let unlisted = Check::Engine(EngineCheck::new("unlisted", &[("member", name)], description));
-    let mut objections = member.map(|member| postgres::objections(topology, member)).unwrap_or_default();
+    let mut objections = member.map(|member| postgres::objections(answers, member)).unwrap_or_default();
     objections.extend(check_not_paused(topology));
     let rejoined_when = member.and_then(postgres::streaming_check).into_iter().collect();
     let removed_when = Vec::from_iter((!request.remaining.is_empty()).then_some(unlisted));

@@ -42,10 +42,7 @@ pub(super) const ENGINE: Engine = Engine {
     recognition: &Characteristics,
     probes: |_, _, container| vec![probe(container)],
     read,
-    removal: RemovalMethod::Steps(
-        |answers, request| removal::removal(answers.topology, request),
-        |check, answers| judge(check, answers.topology),
-    ),
+    removal: RemovalMethod::Steps(removal::removal, |check, answers| judge(check, answers.topology)),
     resync: Resync::Planned(addition::rebuild),
     restart_note: Some(SHUTDOWN_NOTE),
     shutdown: Some(FAST_SHUTDOWN),

@@ -1,6 +1,7 @@
 //! Removal of a standby: no other standby may stream from it, and its replication slots are dropped afterwards.
 
 use super::operations::{CREATE_SLOTS, DROP_SLOTS};
+use crate::engine::ProbeAnswers;
 use crate::engine::removal::check_no_followers;
 use crate::engine::{Removal, RemovalRequest};
 use crate::model::{Known, Member, PodName, Role, Topology};
@@ -13,12 +14,13 @@ use crate::plan::{
 const SLOT_TIMEOUT: Timeout = Timeout::seconds(90);
 
 /// Plans the removal of a standby.
-pub(in crate::engine) fn removal(topology: &Topology, request: &RemovalRequest<'_>) -> Removal {
+pub(in crate::engine) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
+    let topology = answers.topology;
     let member = topology.member(&request.name);
     Removal {
         objections: member
             .into_iter()
-            .flat_map(|member| objections(topology, member))
+            .flat_map(|member| objections(answers, member))
             .chain(check_repmgr(request))
             .chain(member.and_then(|member| check_external_slot(topology, member)))
             .collect(),
@@ -52,9 +54,12 @@ fn member_slots(topology: &Topology, request: &RemovalRequest<'_>) -> Vec<(PodNa
 }
 
 /// The reasons against the removal of a standby.
-pub(in crate::engine) fn objections(topology: &Topology, member: &Member) -> Vec<Objection> {
+pub(in crate::engine) fn objections(answers: &ProbeAnswers<'_>, member: &Member) -> Vec<Objection> {
     let hint = "make them replicate from the primary first (`primary_conninfo`)";
-    check_no_followers(topology, &member.pod, None, hint).into_iter().chain(check_not_ahead(topology, member)).collect()
+    check_no_followers(answers, &member.pod, hint)
+        .into_iter()
+        .chain(check_not_ahead(answers.topology, member))
+        .collect()
 }
 
 fn check_not_ahead(topology: &Topology, member: &Member) -> Option<Objection> {

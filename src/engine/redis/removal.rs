@@ -75,8 +75,7 @@ pub(super) fn replicating_check(pod: &PodName) -> Check {
 
 /// Replicas of the removed replica would stop replicating.
 pub(super) fn check_no_cascade(answers: &ProbeAnswers<'_>, pod: &PodName) -> Option<Objection> {
-    let ip = answers.pods.iter().find(|one| one.name() == *pod).and_then(|one| one.ip.as_deref());
-    check_no_followers(answers.topology, pod, ip, "make them replicate from the master first (`REPLICAOF`)")
+    check_no_followers(answers, pod, "make them replicate from the master first (`REPLICAOF`)")
 }
 
 /// The master must not refuse writes because of missing replicas.

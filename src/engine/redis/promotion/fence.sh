@@ -1,10 +1,11 @@
 # Makes this master refuse writes, by requiring $2 replicas. CLIENT PAUSE would expire, and make the sentinels consider it down.
 # Then waits until its replicas, at least $3, have acknowledged the last write.
-case $(cli CONFIG GET min-replicas-max-lag | tail -n 1) in
-  [1-9]*) ;;
-  *) failed "min-replicas-max-lag is 0 or unknown, so writes cannot be stopped" ;;
-esac
 expect_ok CONFIG SET min-replicas-to-write "$2"
+# With a maximum lag of 0, the server ignores that setting. unfence.sh recognises this value.
+case $(cli CONFIG GET min-replicas-max-lag | tail -n 1) in
+  0) expect_ok CONFIG SET min-replicas-max-lag 99999 ;;
+  '' | *[!0-9]*) again "min-replicas-max-lag is unknown" ;;
+esac
 fenced_at=$(replication_info | sed -n 's/^master_repl_offset://p')
 if [ -z "$fenced_at" ]; then again "its offset is unknown"; fi
 # A replica acknowledges once a second, unless a client waits for its own command. If this is not permitted, the pause is only longer.

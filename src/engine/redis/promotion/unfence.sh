@@ -4,6 +4,10 @@ if [ "$#" = 4 ]; then
   cli CLIENT KILL TYPE normal SKIPME yes
 fi
 # Only the fence is replaced: $2 may come from a forged journal, and an administrator may have set another value since.
+case $(cli CONFIG GET min-replicas-max-lag | tail -n 1) in
+  99999) expect_ok CONFIG SET min-replicas-max-lag 0 ;;
+  '' | *[!0-9]*) again "min-replicas-max-lag is unknown" ;;
+esac
 case $(cli CONFIG GET min-replicas-to-write | tail -n 1) in
   10000) expect_ok CONFIG SET min-replicas-to-write "$2" ;;
   '' | *[!0-9]*) again "min-replicas-to-write is unknown" ;;
