@@ -40,7 +40,6 @@ impl FailureKind {
     ];
 
     /// The exit code. 3 is unused, as kubectl reserves it for "unchanged"; 130 is 128 + SIGINT, as in shells.
-    #[must_use]
     pub fn exit_code(self) -> u8 {
         match self {
             Self::Unexpected => 1,
@@ -70,26 +69,22 @@ pub struct Failure {
 
 impl Failure {
     /// Creates a failure without a hint.
-    #[must_use]
     pub fn new(kind: FailureKind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into(), details: String::new(), hints: Vec::new() }
     }
 
     /// Creates a failure that prints nothing: only its exit code matters.
-    #[must_use]
     pub fn silent(kind: FailureKind) -> Self {
         Self::new(kind, "")
     }
 
     /// Adds a hint.
-    #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hints.push(hint.into());
         self
     }
 
     /// The exit code of its kind.
-    #[must_use]
     pub fn exit_code(&self) -> ExitCode {
         ExitCode::from(self.kind.exit_code())
     }

@@ -23,7 +23,6 @@ const START_EVENTS: &[&str] =
 const MOUNT_TIMEOUT: &str = "Unable to attach or mount volumes";
 
 /// Whether a pod keeps crashing or has not been ready for a while, so that its events are worth reading.
-#[must_use]
 pub fn has_troubled_pod(snapshot: &Snapshot) -> bool {
     let now = snapshot.taken_at;
     let is_old =
@@ -35,7 +34,6 @@ pub fn has_troubled_pod(snapshot: &Snapshot) -> bool {
 }
 
 /// The containers that keep crashing: at most one of each pod, and `limit` of each StatefulSet.
-#[must_use]
 pub fn crashed_containers(snapshot: &Snapshot, limit: usize) -> Vec<(&Pod, &ContainerState)> {
     let crashed = |pod| Some((pod, state::crash_looping_container(pod, snapshot.taken_at)?));
     let of_set = |set| snapshot.pods_of(&[set]).into_iter().filter_map(crashed).take(limit);

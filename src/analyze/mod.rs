@@ -97,7 +97,6 @@ pub(crate) fn volume_nodes_hint(volume: &Volume, node: &Node) -> Option<String> 
 }
 
 /// Analyses every StatefulSet of the snapshot, in the order of their databases.
-#[must_use]
 pub fn analyze(snapshot: &Snapshot, criteria: &Criteria) -> Vec<Report> {
     let analysis = Analysis::new(snapshot, criteria);
     snapshot.databases().iter().flat_map(|sets| analysis.database(sets).reports).collect()
@@ -111,7 +110,6 @@ pub struct Analysis<'a> {
 
 impl<'a> Analysis<'a> {
     /// Indexes every list of the snapshot, so that the cost of a report does not depend on the size of the cluster.
-    #[must_use]
     pub fn new(snapshot: &'a Snapshot, criteria: &'a Criteria) -> Self {
         Self { index: Index::new(snapshot), criteria }
     }
@@ -120,7 +118,6 @@ impl<'a> Analysis<'a> {
     ///
     /// # Panics
     /// If there are none.
-    #[must_use]
     pub fn database(&self, sets: &[&Workload]) -> AnalysedDatabase {
         let database = DatabaseContext::new(&self.index, sets);
         let (recognised, topology) = members::read(&database, self.criteria);

@@ -31,19 +31,16 @@ impl Report {
     }
 
     /// The most important cause, unless it is only a note.
-    #[must_use]
     pub fn first_problem(&self) -> Option<&Finding> {
         self.causes().next().filter(|finding| finding.severity != Severity::Note)
     }
 
     /// Whether every member is ready and was measured, and there is no warning. Unknown is not healthy.
-    #[must_use]
     pub fn is_healthy(&self) -> bool {
         self.head.replicas > 0 && self.doubt().is_none() && self.rows.iter().all(Row::is_measured)
     }
 
     /// The first reason why it fails `--check`. Without a known engine there is nothing to measure, so ready pods are enough.
-    #[must_use]
     pub fn doubt(&self) -> Option<String> {
         let Head { ready, replicas, alarm, engine, .. } = &self.head;
         let is_doubt = |finding: &&Finding| {
@@ -70,7 +67,6 @@ impl Report {
     ///
     /// # Panics
     /// If there is no report.
-    #[must_use]
     pub fn of_database(reports: &[Self]) -> Cow<'_, Self> {
         let [first, _, ..] = reports else { return Cow::Borrowed(&reports[0]) };
         let findings = super::findings::of_database(reports.iter().flat_map(|report| &report.findings));
@@ -94,7 +90,6 @@ impl Report {
 
 impl Head {
     /// The database in a sentence: `database/orders`, or `statefulset/db` if there is no other StatefulSet.
-    #[must_use]
     pub fn database_display(&self) -> String {
         self.database
             .as_ref()
@@ -317,7 +312,6 @@ impl Row {
 }
 
 /// Whether all members are peers, so that there is no primary.
-#[must_use]
 pub fn is_peer_cluster(rows: &[Row]) -> bool {
     Role::are_peers(rows.iter().filter_map(|row| row.role.value().copied()))
 }

@@ -55,7 +55,6 @@ pub enum ArchiveError {
     TooLarge {
         /// The file.
         path: String,
-        /// The limit.
         limit_mib: u64,
         /// The suggested workaround.
         hint: &'static str,
@@ -75,7 +74,6 @@ pub enum ArchiveError {
         path: String,
         /// The namespace of the StatefulSet.
         namespace: String,
-        /// Its name.
         name: String,
     },
 }

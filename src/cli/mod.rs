@@ -61,13 +61,11 @@ enum Subcommand {
 }
 
 /// The parser of the command line, with its help.
-#[must_use]
 pub fn parser() -> clap::Command {
     help::arrange(Cli::command())
 }
 
 /// Runs the program with these arguments; `now` reads the clock.
-#[must_use]
 pub fn main(args: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
     if let Some(typed) = completion_request(&args) {
         let ui = Ui::of_process(Settings::default());

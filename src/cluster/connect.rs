@@ -66,7 +66,6 @@ pub struct ConnectArgs {
 
 impl ConnectArgs {
     /// The contexts, clusters or users of the kubeconfig, for completion; none if it cannot be read.
-    #[must_use]
     pub fn kubeconfig_names(&self, entry: KubeconfigEntry) -> Vec<String> {
         kubeconfig::names(self, entry)
     }

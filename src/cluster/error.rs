@@ -70,7 +70,6 @@ pub enum ClusterError {
         action: String,
         /// The HTTP status.
         code: u16,
-        /// Its message.
         message: String,
     },
     /// The API server cannot connect to the kubelet of a node.
@@ -132,7 +131,6 @@ impl ClusterError {
     }
 
     /// Whether the same request may succeed a moment later.
-    #[must_use]
     pub fn is_transient(&self) -> bool {
         match self {
             Self::Unreachable { .. } => true,
@@ -155,7 +153,6 @@ impl ClusterError {
     }
 
     /// Whether it is unknown if a change was applied, or the change may be sent again: the server was busy, or its response was lost.
-    #[must_use]
     pub fn is_outcome_unknown(&self) -> bool {
         self.is_transient() || matches!(self, Self::TimedOut(_) | Self::Malformed(_))
     }

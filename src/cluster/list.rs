@@ -31,7 +31,6 @@ pub enum Scope {
 
 impl Scope {
     /// Whether objects in `namespace` are read.
-    #[must_use]
     pub fn covers(&self, namespace: &Namespace) -> bool {
         match self {
             Self::All => true,

@@ -109,13 +109,11 @@ impl Cluster {
     }
 
     /// Names the cluster in a question: "context prod", or else the address of its server.
-    #[must_use]
     pub fn display(&self) -> String {
         self.context.as_ref().map_or_else(|| format!("server {}", self.server), |name| format!("context {name}"))
     }
 
     /// Wraps a given client, for tests.
-    #[must_use]
     pub fn from_client(client: Client, namespace: &str, timeout: Duration) -> Self {
         Self {
             client,
@@ -130,13 +128,11 @@ impl Cluster {
     }
 
     /// The namespace of the kubeconfig context.
-    #[must_use]
     pub fn default_namespace(&self) -> &str {
         &self.namespace
     }
 
     /// The address of the API server.
-    #[must_use]
     pub fn server(&self) -> &str {
         &self.server
     }
@@ -150,7 +146,6 @@ impl Cluster {
     }
 
     /// The requests so far.
-    #[must_use]
     pub fn traffic(&self) -> Traffic {
         self.traffic.get()
     }

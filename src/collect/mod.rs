@@ -55,7 +55,6 @@ pub struct ReadRequest {
 
 impl ReadRequest {
     /// All StatefulSets of these namespaces, from the API server only.
-    #[must_use]
     pub fn objects_of(scope: Scope) -> Self {
         Self {
             scope,
@@ -389,7 +388,6 @@ fn retain_requested(collected: &mut Collected, request: &ReadRequest) -> Result<
 }
 
 /// The message for a missing StatefulSet: names the existing ones, and an operator that runs this database without a StatefulSet.
-#[must_use]
 pub fn not_found_message(missing: &WorkloadName, scope: &Scope, existing: &[String], pods: &[Pod]) -> String {
     let location = match scope {
         Scope::All => "in any namespace".to_owned(),

@@ -25,7 +25,6 @@ const NO_FILES: &str = ":4";
 const FILES: &str = ":0";
 
 /// The output that kubectl expects from the completion of a plugin, for the words typed after `kubectl stateful`.
-#[must_use]
 pub fn render_completions(parser: Command, mut words: Vec<OsString>) -> String {
     let current = words.pop().unwrap_or_default();
     let wants_files = Arc::new(AtomicBool::new(false));
@@ -53,7 +52,6 @@ pub fn render_completions(parser: Command, mut words: Vec<OsString>) -> String {
 }
 
 /// Adds completers that read names from where the words typed so far point: namespace, context, file.
-#[must_use]
 pub fn add_name_completers(parser: Command, words: &[OsString]) -> Command {
     let typed = Arc::new(TypedWords::read(parser.clone(), words));
     let completer = |name_kind: NameKind| {

@@ -65,7 +65,6 @@ pub struct ProbeArgs {
 
 impl ProbeArgs {
     /// Decides whether databases are queried. `skip_reason` is the reason why the command does not do so by default.
-    #[must_use]
     pub fn probing(&self, skip_reason: Option<&str>) -> Probing {
         match skip_reason {
             _ if self.no_probe => Probing::No("not queried (--no-probe)".to_owned()),

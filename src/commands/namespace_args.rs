@@ -39,13 +39,11 @@ impl NamespaceArgs {
     }
 
     /// The namespace for journals, if one was given.
-    #[must_use]
     pub fn journal_namespace(&self) -> Option<Namespace> {
         self.journal_namespace.as_deref().filter(|name| !name.is_empty()).map(Namespace::from)
     }
 
     /// The namespaces to read: from the flags, or from the kubeconfig context.
-    #[must_use]
     pub fn scope(&self, cluster: &Cluster) -> Scope {
         if self.all_namespaces {
             return Scope::All;
@@ -54,7 +52,6 @@ impl NamespaceArgs {
     }
 
     /// The namespaces to read from a file: all of them, unless one is given.
-    #[must_use]
     pub fn offline_scope(&self) -> Scope {
         self.explicit_namespace().map_or(Scope::All, |name| Scope::One(Namespace::from(name)))
     }

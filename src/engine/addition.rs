@@ -12,7 +12,6 @@ pub const SELF_JOIN: &str = "self-join";
 
 /// The addition of a member.
 pub struct AdditionRequest<'a> {
-    /// The StatefulSet.
     pub workload: &'a Workload,
     /// The pod to be added.
     pub name: PodName,
@@ -81,7 +80,6 @@ const MANUAL_COMMANDS: &[(&str, &str)] = &[
 ];
 
 /// Plans the addition of a member, and returns the reasons against it.
-#[must_use]
 pub fn addition(engine: &Engine, answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
     let (name, title) = (engine.name, engine.title);
     let unknown = Addition::new(OldVolume::Unknown(format!("it is unknown whether {title} can use old data")));
@@ -144,13 +142,11 @@ pub(super) fn restarting_non_members<'a>(workload: &Workload, outside: impl Iter
 }
 
 /// Whether the addition of a member was tested on a real cluster, or needs nothing but Kubernetes.
-#[must_use]
 pub fn is_addition_verified(engine: &Engine) -> bool {
     ["postgres", "etcd", "generic"].contains(&engine.name)
 }
 
 /// Returns what a new member does unless its pod template, which is not inspected, makes it join.
-#[must_use]
 pub fn join_risk(engine: &Engine) -> Option<&'static str> {
     match engine.name {
         // Patroni finds its cluster by itself, and a server pool of MinIO cannot grow.
@@ -162,7 +158,6 @@ pub fn join_risk(engine: &Engine) -> Option<&'static str> {
 }
 
 /// What to prepare before a removal, so that the member can be added again without an outage.
-#[must_use]
 pub fn addition_note(engine: &Engine) -> Option<&'static str> {
     (engine.name == "etcd").then_some(
         "scale-up needs initial-cluster-state=existing in the pod template: if that is missing, set it first, \
@@ -171,13 +166,11 @@ pub fn addition_note(engine: &Engine) -> Option<&'static str> {
 }
 
 /// Whether a sole primary has all data. The other nodes of Citus, with their shards, may have no pods.
-#[must_use]
 pub fn has_full_copies(engine: &Engine) -> bool {
     engine.name != "citus"
 }
 
 /// Whether an addition needs [`AdditionRequest::launch_settings`].
-#[must_use]
 pub fn needs_launch_settings(engine: &Engine) -> bool {
     ["etcd", "postgres"].contains(&engine.name)
 }

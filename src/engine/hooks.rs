@@ -29,7 +29,6 @@ operations! {
 }
 
 /// Whether the command of an operation is in an annotation of the StatefulSet.
-#[must_use]
 pub fn is_hook(operation: &Operation) -> bool {
     operation.name == HOOK.name
 }

@@ -154,25 +154,21 @@ impl Engine {
     };
 
     /// Returns the evidence that the workload runs this engine, such as "image postgres:15".
-    #[must_use]
     pub fn recognise(&self, workload: &Workload) -> Option<String> {
         self.recognition.recognise(workload)
     }
 
     /// Returns the container of a pod that runs the engine.
-    #[must_use]
     pub fn container(&self, pod: &Pod) -> Option<ContainerName> {
         self.recognition.container(pod)
     }
 
     /// The command that makes the server of a terminating pod stop cleanly; `None` if the stop signal is enough.
-    #[must_use]
     pub fn shutdown_command(&self) -> Option<Vec<String>> {
         self.shutdown.map(|script| script::probe_argv(script, &[]))
     }
 
     /// Returns the probes for a pod, to be run in `container`.
-    #[must_use]
     pub fn probes(&self, workload: &Workload, pod: &Pod, container: &ContainerName) -> Vec<Probe> {
         (self.probes)(workload, pod, container)
     }
@@ -181,7 +177,6 @@ impl Engine {
     ///
     /// Never fails: incomplete, mixed-up or missing output becomes an unknown value with its reason. `pods` are those of the database,
     /// in the order of StatefulSets and ordinals; `workload` is the first StatefulSet, and `outputs` has only the output of these pods.
-    #[must_use]
     pub fn read(&self, workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
         let others = QUORUM_PORTS.iter().filter(|(engine, ..)| self.name != *engine && self.name != "generic");
         others.fold((self.read)(workload, pods, outputs), |topology, (engine, ports)| {
@@ -193,7 +188,6 @@ impl Engine {
     /// Plans the removal of a member, and returns the reasons against it.
     ///
     /// Checks that are the same for all engines (readiness, roles, replicas of a primary, PDBs) are not done here.
-    #[must_use]
     pub fn removal(&self, answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
         let mut planned = match &self.removal {
             RemovalMethod::Manual(hint) => removal::require_removed(answers, request, hint),
@@ -209,7 +203,6 @@ impl Engine {
     }
 
     /// Evaluates one of the engine's own checks.
-    #[must_use]
     pub fn judge(&self, check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
         let of_promotion = self.promoter.as_ref().and_then(|promoter| (promoter.judge)(check, answers));
         of_promotion.unwrap_or_else(|| match &self.removal {
@@ -222,7 +215,6 @@ impl Engine {
     /// Plans the promotion of a member, and returns the reasons against this candidate.
     ///
     /// Checks that are the same for all engines (managers, readiness, two primaries) are not done here.
-    #[must_use]
     pub fn promotion(&self, answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
         let why = match (&self.promoter, self.leader_transfer_hint) {
             (Some(promoter), _) => return (promoter.plan)(answers, request),
@@ -233,7 +225,6 @@ impl Engine {
     }
 
     /// Plans how a member with empty volumes gets its data. Whether the others have all of it is not checked here.
-    #[must_use]
     pub fn rebuild(&self, answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
         match self.resync {
             Resync::Never(why) => Rebuild::refused(removal::no_resync(why)),
@@ -249,7 +240,6 @@ pub const ENGINE_ANNOTATION: &str = "kubectl-stateful.io/engine";
 pub const CONTAINER_ANNOTATION: &str = "kubectl-stateful.io/container";
 
 /// Returns an engine by name.
-#[must_use]
 pub fn by_name(name: &str) -> Option<&'static Engine> {
     ENGINES.iter().copied().find(|engine| engine.name == name)
 }
@@ -258,7 +248,6 @@ pub fn by_name(name: &str) -> Option<&'static Engine> {
 ///
 /// # Panics
 /// Never: `generic` accepts every workload.
-#[must_use]
 pub fn recognise(workload: &Workload, requested: Option<&str>) -> (&'static Engine, Recognised) {
     let annotated = workload.meta.annotations.get(ENGINE_ANNOTATION).map(String::as_str);
     let named = [(requested, "--engine"), (annotated, "annotation kubectl-stateful.io/engine")];
@@ -270,13 +259,11 @@ pub fn recognise(workload: &Workload, requested: Option<&str>) -> (&'static Engi
 }
 
 /// Whether the members can be queried. Otherwise only labels are read.
-#[must_use]
 pub fn needs_probes(workload: &Workload, recognised: &Recognised) -> bool {
     recognised.engine != generic::ENGINE.name || hooks::declares_probes(workload)
 }
 
 /// Determines the container for probes: the one that the user names, then the annotation, then the engine's choice.
-#[must_use]
 pub fn container(engine: &Engine, workload: &Workload, pod: &Pod, requested: Option<&str>) -> Option<ContainerName> {
     let annotated = workload.meta.annotations.get(CONTAINER_ANNOTATION).map(String::as_str);
     requested.or(annotated).map(ContainerName::from).or_else(|| engine.container(pod))

@@ -164,13 +164,11 @@ const PIPES: &[(&str, &str)] = &[
 ];
 
 /// Whether an operation may read the output of another one.
-#[must_use]
 pub fn is_pipe(from: &Operation, into: &Operation) -> bool {
     PIPES.contains(&(from.name.as_str(), into.name.as_str()))
 }
 
 /// Whether an operation only reverts a preparation of a promotion, and changes neither roles nor data.
-#[must_use]
 pub fn is_cleanup(operation: &Operation) -> bool {
     [
         "postgres.drop-slots",

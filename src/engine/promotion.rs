@@ -66,7 +66,6 @@ impl Promoter {
 /// A member's server and its address.
 #[derive(Clone, Debug)]
 pub struct MemberServer {
-    /// The pod.
     pub pod: ObjectRef,
     /// The container in which to run commands.
     pub container: ContainerName,
@@ -81,7 +80,6 @@ impl MemberServer {
     }
 
     /// Ends the sessions of a member that is not the primary: a Service that changes does not close connections, and pools keep them.
-    #[must_use]
     pub fn disconnect_clients(&self, operation: Operation) -> Step {
         let effect = self.command(format!("disconnect the remaining clients of {}", self.pod.name), operation);
         Step::idempotent(effect, Undo::NotNeeded { why: "clients reconnect".to_owned() }, Timeout::seconds(60))
@@ -93,19 +91,16 @@ impl MemberServer {
     }
 
     /// The name of the pod.
-    #[must_use]
     pub fn name(&self) -> PodName {
         PodName(self.pod.name.clone())
     }
 
     /// A command in this container.
-    #[must_use]
     pub fn process(&self, operation: Operation) -> Process {
         Process { pod: self.pod.clone(), container: self.container.clone(), operation }
     }
 
     /// The effect of a command in this container that runs once.
-    #[must_use]
     pub fn command(&self, description: impl Into<String>, operation: Operation) -> Effect {
         Effect::Command {
             pod: self.pod.clone(),
@@ -116,7 +111,6 @@ impl MemberServer {
     }
 
     /// The effect of a command in this container that is repeated until it succeeds.
-    #[must_use]
     pub fn poll(&self, description: impl Into<String>, operation: Operation) -> Effect {
         Effect::Poll {
             pod: self.pod.clone(),
@@ -162,7 +156,6 @@ pub enum OldPrimary {
 
 impl OldPrimary {
     /// The name of its pod.
-    #[must_use]
     pub fn name(&self) -> PodName {
         match self {
             Self::Healthy(server) => server.name(),
@@ -180,7 +173,6 @@ pub struct FailedPrimary {
     pub server: Option<MemberServer>,
     /// The name of its server's container.
     pub container: ContainerName,
-    /// Its PVCs.
     pub claims: Vec<ObjectRef>,
     /// The node to which its volumes are pinned, or on which it runs.
     pub node: ObjectRef,
@@ -249,7 +241,6 @@ pub struct Rejoin {
     pub input: Process,
     /// The port of that command's pod to which the helper pod connects, if any.
     pub port: Option<u16>,
-    /// The timeout.
     pub timeout: Timeout,
     /// Why it cannot be undone.
     pub why: String,
@@ -261,11 +252,9 @@ pub struct Rejoin {
 
 /// A promotion: the candidate and all other members.
 pub struct PromotionRequest<'a> {
-    /// The StatefulSet.
     pub workload: &'a Workload,
     /// The new primary.
     pub candidate: MemberServer,
-    /// The old primary.
     pub old_primary: OldPrimary,
     /// The other replicas.
     pub siblings: Vec<MemberServer>,
@@ -289,7 +278,6 @@ pub struct PromotionRequest<'a> {
 
 /// A repair of replication. All members that run respond, and no other member than `primary` accepts writes.
 pub struct RepairRequest<'a> {
-    /// The StatefulSet.
     pub workload: &'a Workload,
     /// The member that is or becomes the primary.
     pub primary: MemberServer,
@@ -446,7 +434,6 @@ impl Promotion {
     }
 
     /// Builds the result of an engine that cannot promote; `why` and `hint` are sentences.
-    #[must_use]
     pub fn none(why: impl Into<String>, rule: impl Into<String>, hint: Option<&str>) -> Self {
         let objection = Objection::new("noPromotion", ObjectionKind::Permanent, why, rule);
         let objection = match hint {

@@ -7,9 +7,7 @@ use crate::plan::{Check, Objection, ObjectionKind, Step, Timeout};
 
 /// The rebuild of a member.
 pub struct RebuildRequest<'a> {
-    /// The StatefulSet.
     pub workload: &'a Workload,
-    /// The member.
     pub name: &'a PodName,
     /// All members that have a pod.
     pub servers: &'a [MemberServer],
@@ -64,7 +62,6 @@ pub(super) fn unless_voter(answers: &ProbeAnswers<'_>, request: &RebuildRequest<
 }
 
 /// Whether a rebuild was tested on a real cluster.
-#[must_use]
 pub fn is_rebuild_verified(engine: &Engine) -> bool {
     ["postgres", "patroni", "mysql", "mariadb", "redis"].contains(&engine.name)
 }

@@ -39,7 +39,6 @@ pub(super) enum RemovalMethod {
 
 /// The removal of a member.
 pub struct RemovalRequest<'a> {
-    /// The StatefulSet.
     pub workload: &'a Workload,
     /// The pod to be removed.
     pub name: PodName,
@@ -53,32 +52,27 @@ pub struct RemovalRequest<'a> {
 
 impl RemovalRequest<'_> {
     /// Refuses the removal because the member's state in the cluster is unknown; `code` is for scripts.
-    #[must_use]
     pub fn refuse_unknown(&self, code: &'static str, why: &str, rule: &str) -> Removal {
         let measured = format!("the state of {} in the cluster is unknown ({why})", self.name);
         Removal { objections: vec![Objection::new(code, ObjectionKind::Unknown, measured, rule)], ..Removal::default() }
     }
 
     /// Whether a pod remains. Several may be removed, one after another.
-    #[must_use]
     pub fn remains(&self, pod: &Pod) -> bool {
         self.remaining.iter().any(|(one, _)| one.meta.uid == pod.meta.uid)
     }
 
     /// Whether the member of a pod is removed: now, or later in the same plan.
-    #[must_use]
     pub fn removes(&self, pod: &PodName) -> bool {
         !self.remaining.iter().any(|(one, _)| one.meta.name == pod.0)
     }
 
     /// Returns any remaining pod in which a command can run.
-    #[must_use]
     pub fn any_remaining_pod(&self) -> Option<(ObjectRef, ContainerName)> {
         self.remaining.iter().find_map(|(pod, _)| self.exec_target(&pod.name()))
     }
 
     /// Returns a remaining pod with its container, if a command can run in it.
-    #[must_use]
     pub fn exec_target(&self, pod: &PodName) -> Option<(ObjectRef, ContainerName)> {
         let (pod, container) = self.remaining.iter().find(|(one, _)| one.meta.name == pod.0)?;
         Some((ObjectRef::of(&pod.meta), container.clone()?))
@@ -241,7 +235,6 @@ impl Removal {
     }
 
     /// Makes the result of an engine that cannot remove members.
-    #[must_use]
     pub fn unknown(title: &str) -> Self {
         let objection = Objection::new(
             "noDrain",

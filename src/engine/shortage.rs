@@ -11,7 +11,6 @@ use crate::plan::{Objection, ObjectionKind};
 pub(super) const SAFE_SIZE: usize = 3;
 
 /// Returns the reasons not to stop a member while all others stay as they are: those of the engine, and the parts that need it.
-#[must_use]
 pub fn blockers(topology: &Topology, pod: &PodName) -> Vec<MemberBlocker> {
     let parts = topology.parts.iter().filter(|part| part.is_on(pod));
     let short: Vec<_> = parts.filter_map(|part| Some((part, part.shortage(|other| other == pod)?))).collect();

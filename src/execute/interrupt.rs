@@ -25,7 +25,6 @@ impl Interrupt {
     }
 
     /// Whether a stop was requested.
-    #[must_use]
     pub fn is_requested(&self) -> bool {
         self.shared.requested.get()
     }

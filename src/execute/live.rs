@@ -49,7 +49,6 @@ pub struct LiveCluster<'a> {
 
 impl<'a> LiveCluster<'a> {
     /// Connects a plan to its cluster.
-    #[must_use]
     pub fn new(cluster: &'a Cluster, plan: &'a Plan, now: fn() -> jiff::Timestamp) -> Self {
         Self {
             cluster,
@@ -62,7 +61,6 @@ impl<'a> LiveCluster<'a> {
     }
 
     /// A warning for each evicted pod that did not stop cleanly.
-    #[must_use]
     pub fn kills(&self) -> Vec<String> {
         self.evictions.borrow().iter().filter_map(Eviction::kill).collect()
     }

@@ -13,36 +13,32 @@
 //!
 //! Every wait reports its progress, and which servers do not respond.
 
-mod blocker;
 mod evictions;
 mod interrupt;
 mod live;
 mod polling;
 mod target;
-mod wait;
 
 use std::future::poll_fn;
-use std::mem;
 use std::ops::{Range, RangeInclusive};
 use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
+use std::{mem, slice};
 
 use tokio::time::Instant;
 
-pub use blocker::first_step_blocker;
-pub use interrupt::Interrupt;
-pub use live::{LiveCluster, PROBE_TIMEOUT};
-pub use target::{ExecutionTarget, SendError};
-
-use crate::cluster::Stopwatch;
+use crate::cluster::{ClusterError, Stopwatch};
 use crate::journal::{Journal, JournalError};
 use crate::plan::{
-    Approved, Check, Effect, Event, JournalEvent, OUTDATED_DATA_LOSS, Plan, Progress, ROLES_KNOWN_FOR, RequiredReads,
-    Run, Stage, Step, When,
+    AppliedWhen, Approved, Check, Effect, Event, JournalEvent, OUTDATED_DATA_LOSS, Plan, Progress, ROLES_KNOWN_FOR,
+    RequiredReads, Run, Stage, Step, Verdict, When,
 };
 use crate::planner;
-use wait::{Wait, with_ticks};
+pub use interrupt::Interrupt;
+pub use live::{LiveCluster, PROBE_TIMEOUT};
+use polling::{Wait, with_ticks};
+pub use target::{ExecutionTarget, SendError};
 
 /// The first pause between two reads, short so that fast changes are noticed soon.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
@@ -73,12 +69,7 @@ pub enum StopReason {
         wait_reason: String,
     },
     /// A step failed.
-    Failed {
-        /// The step.
-        step: usize,
-        /// The reason.
-        why: String,
-    },
+    Failed { step: usize, why: String },
     /// The plan has achieved its goal, and the remaining steps wait for a node that is down.
     Pending {
         /// The first of these steps.
@@ -87,12 +78,7 @@ pub enum StopReason {
         why: String,
     },
     /// The journal cannot be written. A step must be recorded before it runs.
-    Journal {
-        /// The step.
-        step: usize,
-        /// The reason.
-        why: JournalError,
-    },
+    Journal { step: usize, why: JournalError },
 }
 
 /// The limits of an execution, and the receiver of progress events.
@@ -472,4 +458,27 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             }
         }
     }
+}
+
+/// Why the first step of a new plan cannot start; `None` if it can, or is already done.
+///
+/// # Errors
+/// If the cluster cannot be read.
+pub async fn first_step_blocker(plan: &Plan, target: &impl ExecutionTarget) -> Result<Option<String>, ClusterError> {
+    let Some(first) = plan.steps.first() else { return Ok(None) };
+    let evaluate = async |checks: &[Check]| {
+        Ok::<_, ClusterError>(planner::judge(checks, plan, &target.observe(RequiredReads::of(checks)).await?))
+    };
+    if first.requires.is_empty() {
+        return Ok(None);
+    }
+    if let (When::UnlessApplied, AppliedWhen::Observed(check)) = (first.when, &first.applied_when)
+        && evaluate(slice::from_ref(check)).await? == Verdict::Holds
+    {
+        return Ok(None);
+    }
+    Ok(match evaluate(&first.requires).await? {
+        Verdict::Broken { why } => Some(why),
+        Verdict::Holds | Verdict::NotYet { .. } | Verdict::Unknown { .. } => None,
+    })
 }

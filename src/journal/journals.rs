@@ -34,9 +34,7 @@ pub enum JournalLocation {
 
 /// The journals of one StatefulSet.
 pub struct Journals<'c> {
-    /// The cluster.
     pub cluster: &'c Cluster,
-    /// The StatefulSet.
     pub workload: WorkloadRef,
     /// The other StatefulSets of its database. Their runs count as well.
     pub others: Vec<WorkloadRef>,
@@ -70,7 +68,6 @@ impl Journals<'_> {
     }
 
     /// The permissions that are needed to keep a journal.
-    #[must_use]
     pub fn permissions(&self) -> Vec<Permission> {
         if self.location == JournalLocation::Local {
             return Vec::new();
@@ -85,13 +82,11 @@ impl Journals<'_> {
     }
 
     /// The namespace of the `ConfigMaps` and the Lease.
-    #[must_use]
     pub fn storage_namespace(&self) -> Namespace {
         self.storage().namespace
     }
 
     /// Whether this machine has started a run and recorded all of its entries. Otherwise it may be forged.
-    #[must_use]
     pub fn is_own(&self, run: &Run) -> bool {
         disk::is_own(run)
     }
@@ -105,7 +100,6 @@ impl Journals<'_> {
     }
 
     /// The name of the `ConfigMap` of a run.
-    #[must_use]
     pub fn configmap_name(&self, id: &str) -> String {
         format!("{}.{id}", self.storage().name)
     }

@@ -79,7 +79,6 @@ pub enum JournalError {
     Disk {
         /// The file.
         path: String,
-        /// The reason.
         why: String,
     },
 }

@@ -51,7 +51,6 @@ impl<'c> RunJournal<'c> {
     }
 
     /// Returns the run with all entries so far.
-    #[must_use]
     pub fn run(&self) -> &Run {
         &self.run
     }

@@ -13,10 +13,8 @@ use crate::cluster::{Address, Cluster, ClusterError};
 use crate::model::{Namespace, PodName, Uid, is_name};
 use crate::plan::{Goal, Run, RunStatus, Unreadable, WorkloadRef};
 
-/// A stored run.
 #[derive(Clone, Debug)]
 pub struct StoredRun {
-    /// Its ID.
     pub id: String,
     /// The run, or why it cannot be read.
     pub run: Result<Run, Unreadable>,
@@ -41,19 +39,16 @@ pub struct StoredRuns {
 
 impl StoredRuns {
     /// The newest run that is unfinished or cannot be read.
-    #[must_use]
     pub fn unfinished(&self) -> Option<&StoredRun> {
         self.runs.iter().rev().find(|stored| stored.run.as_ref().map_or(true, Run::is_unfinished))
     }
 
     /// The newest promotion that was not undone.
-    #[must_use]
     pub fn last_promotion(&self) -> Option<&Run> {
         self.promotions().next_back()
     }
 
     /// The member that the newest promotion may have made the primary.
-    #[must_use]
     pub fn last_promoted(&self) -> Option<&PodName> {
         let run = self.promotions().rfind(|run| run.has_started_point_of_no_return())?;
         if let Goal::Promote { to, .. } = &run.plan.goal { Some(to) } else { None }
@@ -68,7 +63,6 @@ impl StoredRuns {
 
     /// The newest promotion, if it was abandoned after it had changed something. A repair that is abandoned has not removed the
     /// leftovers of the run before it, so that run is returned if there is one.
-    #[must_use]
     pub fn abandoned_promotion(&self) -> Option<&Run> {
         let is_repair = |run: &&Run| matches!(run.plan.goal, Goal::Promote { from: None, .. });
         let abandoned = || self.promotions().rev().take_while(|run| run.status() == RunStatus::Abandoned);
@@ -77,7 +71,6 @@ impl StoredRuns {
     }
 
     /// The runs that can be read, oldest first.
-    #[must_use]
     pub fn readable(&self) -> impl DoubleEndedIterator<Item = &Run> {
         self.runs.iter().flat_map(|stored| &stored.run)
     }

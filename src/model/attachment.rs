@@ -9,7 +9,6 @@ pub struct Attachment {
     pub meta: Meta,
     /// The CSI driver.
     pub driver: String,
-    /// The node.
     pub node: NodeName,
     /// The PV; `None` for volumes that a pod defines inline.
     pub volume: Option<VolumeName>,
@@ -31,7 +30,6 @@ pub struct CsiNode {
 /// A CSI driver on a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CsiDriver {
-    /// Its name.
     pub name: String,
     /// The maximum number of volumes that it can attach; `None` if it reports no limit.
     pub limit: Option<u32>,

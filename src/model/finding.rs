@@ -27,45 +27,38 @@ pub struct Finding {
 
 impl Finding {
     /// Creates a finding without consequence and remedy.
-    #[must_use]
     pub fn new(severity: Severity, code: Code, subject: &str, message: String) -> Self {
         let (subject, why) = (subject.to_owned(), String::new());
         Self { severity, code, subject, message, why, next: None, options: Vec::new(), caused_by: Vec::new() }
     }
 
     /// Sets the consequence.
-    #[must_use]
     pub fn why(self, why: impl Into<String>) -> Self {
         Self { why: why.into(), ..self }
     }
 
     /// Sets the command to run.
-    #[must_use]
     pub fn next(self, command: impl Into<Option<String>>) -> Self {
         Self { next: command.into(), ..self }
     }
 
     /// Adds an option.
-    #[must_use]
     pub fn option(mut self, action: impl Into<String>, command: impl Into<Option<String>>) -> Self {
         self.options.push(Remedy { action: action.into(), command: command.into() });
         self
     }
 
     /// The message without its evidence.
-    #[must_use]
     pub fn summary(&self) -> &str {
         self.message.split_once(": ").map_or(&self.message, |(summary, _)| summary)
     }
 
     /// Whether no other finding explains it.
-    #[must_use]
     pub fn is_cause(&self) -> bool {
         self.caused_by.is_empty()
     }
 
     /// The reference by which its consequences name it.
-    #[must_use]
     pub fn reference(&self) -> FindingRef {
         FindingRef { code: self.code, subject: self.subject.clone() }
     }
@@ -106,7 +99,6 @@ pub enum Severity {
 
 impl Severity {
     /// The label at the beginning of the line.
-    #[must_use]
     pub fn word(self) -> &'static str {
         match self {
             Self::Critical => "CRITICAL",
@@ -130,7 +122,6 @@ macro_rules! codes {
             pub const ALL: &[Self] = &[$(Self::$name,)*];
 
             /// The stable name.
-            #[must_use]
             pub fn as_str(self) -> &'static str {
                 match self {
                     $(Self::$name => $word,)*
@@ -361,7 +352,6 @@ codes! {
 
 impl Code {
     /// Whether it warns of a future failure. Such findings follow those about a present one of the same severity.
-    #[must_use]
     pub fn is_precaution(self) -> bool {
         matches!(
             self,

@@ -11,7 +11,6 @@ use super::{Namespace, Uid};
 pub struct Meta {
     /// The namespace; empty for cluster-scoped objects.
     pub namespace: Namespace,
-    /// The name.
     pub name: String,
     /// The uid; empty only in hand-written dumps.
     pub uid: Uid,
@@ -32,7 +31,6 @@ pub struct Meta {
 
 impl Meta {
     /// The owner that is its controller.
-    #[must_use]
     pub fn controller(&self) -> Option<&OwnerReference> {
         self.owners.iter().find(|owner| owner.controller)
     }
@@ -45,9 +43,7 @@ pub struct OwnerReference {
     pub api_version: String,
     /// The kind: `StatefulSet`.
     pub kind: String,
-    /// The name.
     pub name: String,
-    /// The uid.
     pub uid: Uid,
     /// Whether this owner is the controller.
     pub controller: bool,
@@ -62,7 +58,6 @@ pub struct Condition {
     pub status: String,
     /// The reason, one word.
     pub reason: String,
-    /// The message.
     pub message: String,
     /// When the status last changed.
     pub since: Option<Timestamp>,
@@ -90,13 +85,11 @@ pub struct Requirement {
 
 impl Selector {
     /// Whether the selector is empty, which matches all objects.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.labels.is_empty() && self.expressions.is_empty()
     }
 
     /// Whether the selector matches `labels`.
-    #[must_use]
     pub fn matches(&self, labels: &BTreeMap<String, String>) -> bool {
         self.labels.iter().all(|(key, value)| labels.get(key) == Some(value))
             && self.expressions.iter().all(|requirement| requirement.matches(labels))
@@ -105,7 +98,6 @@ impl Selector {
 
 impl Requirement {
     /// Whether `labels` meet the requirement. An unknown operator never matches.
-    #[must_use]
     pub fn matches(&self, labels: &BTreeMap<String, String>) -> bool {
         let value = labels.get(&self.key);
         let compared = || Some((value?.parse::<i64>().ok()?, self.values.first()?.parse::<i64>().ok()?));

@@ -6,7 +6,6 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 /// Whether a text has the form of a name or uid in Kubernetes. Such a text is one word in a shell, no option, and one component of a
 /// path or URL.
-#[must_use]
 pub fn is_name(text: &str) -> bool {
     text.len() <= 253
         && text.starts_with(|first: char| first.is_ascii_alphanumeric())
@@ -36,13 +35,11 @@ macro_rules! names {
 
         impl $name {
             /// Returns the name as a string.
-            #[must_use]
             pub fn as_str(&self) -> &str {
                 &self.0
             }
 
             /// Whether the name is empty: the API server sent none.
-            #[must_use]
             pub fn is_empty(&self) -> bool {
                 self.0.is_empty()
             }

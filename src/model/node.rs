@@ -15,7 +15,6 @@ pub const FENCE_TAINT: &str = "kubectl-stateful.io/fenced-";
 /// The key of the taint that keeps a failed primary from starting. Unlike a cordon, `kubectl uncordon` does not remove it.
 ///
 /// It has no uid: a StatefulSet that is recreated gets the same PVCs, so it must find the fence.
-#[must_use]
 pub fn fence_taint(namespace: &super::Namespace, member: &super::PodName) -> String {
     format!("{FENCE_TAINT}{}", super::storage::short_hash(&format!("{namespace}.{member}")))
 }
@@ -27,7 +26,6 @@ pub fn fence_taint(namespace: &super::Namespace, member: &super::PodName) -> Str
 pub const FENCE_LABEL: (&str, &str) = ("failure-domain.beta.kubernetes.io/region", "kubectl-stateful-fenced");
 
 /// The value of the taints of migrations, which identifies their StatefulSet even after it was recreated.
-#[must_use]
 pub fn relocation_taint_value(namespace: &super::Namespace, workload: &str) -> String {
     super::storage::short_hash(&format!("{namespace}.{workload}"))
 }
@@ -39,64 +37,51 @@ pub const OUT_OF_SERVICE_TAINT: &str = "node.kubernetes.io/out-of-service";
 pub const OUT_OF_SERVICE_LABELS: [&str; 2] =
     ["kubectl-stateful.io/out-of-service-in", "kubectl-stateful.io/out-of-service-for"];
 
-/// A node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Node {
     /// Identity and labels.
     pub meta: Meta,
     /// Whether it is cordoned.
     pub unschedulable: bool,
-    /// Its taints.
     pub taints: Vec<Taint>,
     /// The conditions of its status.
     pub conditions: Vec<Condition>,
 }
 
 impl Node {
-    /// Its name.
-    #[must_use]
     pub fn name(&self) -> NodeName {
         NodeName(self.meta.name.clone())
     }
 
-    /// Its zone.
-    #[must_use]
     pub fn zone(&self) -> Option<&str> {
         self.meta.labels.get(ZONE_LABEL).map(String::as_str)
     }
 
     /// Its `Ready` condition.
-    #[must_use]
     pub fn readiness(&self) -> Option<&Condition> {
         self.conditions.iter().find(|condition| condition.kind == "Ready")
     }
 
     /// Whether it has the out-of-service taint.
-    #[must_use]
     pub fn is_out_of_service(&self) -> bool {
         self.taints.iter().any(|taint| taint.key == OUT_OF_SERVICE_TAINT && taint.effect == "NoExecute")
     }
 
     /// The namespace and the pod for which `migrate` added the out-of-service taint.
-    #[must_use]
     pub fn out_of_service_for(&self) -> Option<(&str, &str)> {
         let [namespace, pod] = OUT_OF_SERVICE_LABELS.map(|label| self.meta.labels.get(label).map(String::as_str));
         self.is_out_of_service().then_some(namespace?).zip(pod)
     }
 
     /// Whether it is `Ready`. A node whose kubelet does not respond is not.
-    #[must_use]
     pub fn is_ready(&self) -> bool {
         self.readiness().is_some_and(|ready| ready.status == "True")
     }
 }
 
-/// A taint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Taint {
-    /// Its key.
     pub key: String,
-    /// Its value.
     pub value: String,
     /// `NoSchedule`, `PreferNoSchedule` or `NoExecute`.
     pub effect: String,

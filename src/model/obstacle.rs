@@ -14,7 +14,6 @@ pub enum Obstacle {
     Forbidden,
     /// The image lacks a program.
     NoProgram {
-        /// The container.
         container: ContainerName,
         /// The program, or several alternatives.
         program: String,
@@ -43,7 +42,6 @@ impl Obstacle {
     /// Finds the obstacle in the answer of a probe in `container`.
     ///
     /// A shell continues after a program that it has not found, so even an exit code of 0 does not prove that the output is complete.
-    #[must_use]
     pub fn of(answer: &Answer, container: &ContainerName) -> Option<Self> {
         let error = match answer {
             Answer::Failed(why) if why == Self::FORBIDDEN => return Some(Self::Forbidden),

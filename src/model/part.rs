@@ -71,13 +71,11 @@ pub struct Shortage {
 
 impl PartCopy {
     /// Creates a copy that was measured.
-    #[must_use]
     pub fn new(pod: Option<PodName>, is_in_sync: bool) -> Self {
         Self { pod, state: is_in_sync.into() }
     }
 
     /// The copies of an engine that reports only numbers: that of `pod`, and others of which `in_sync` count.
-    #[must_use]
     pub fn counted(pod: PodName, in_sync: usize, total: usize) -> Vec<Self> {
         let others = (0..total.saturating_sub(1).min(MAX_COUNTED)).map(|index| Self::new(None, index < in_sync));
         std::iter::once(Self::new(Some(pod), true)).chain(others).collect()
@@ -99,7 +97,6 @@ impl Part {
     }
 
     /// Whether the member of a pod has a copy.
-    #[must_use]
     pub fn is_on(&self, pod: &PodName) -> bool {
         self.copies.iter().any(|copy| copy.pod.as_ref() == Some(pod))
     }
@@ -126,7 +123,6 @@ impl Part {
     }
 
     /// The part after the members that `is_removed` selects have been removed. They no longer count as voters.
-    #[must_use]
     pub fn without(&self, is_removed: impl Fn(&PodName) -> bool) -> Self {
         let copies = self.copies.iter().filter(|copy| !copy.pod.as_ref().is_some_and(&is_removed));
         Self { copies: copies.cloned().collect(), name: self.name.clone(), ..*self }

@@ -13,12 +13,10 @@ pub const REVISION_LABEL: &str = "controller-revision-hash";
 pub const HELPER_LABEL: &str = "kubectl-stateful.io/run";
 
 /// The name of the helper pod on the volumes of a member.
-#[must_use]
 pub fn helper_pod_name(member: &PodName) -> String {
     format!("kubectl-stateful-{member}")
 }
 
-/// A pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pod {
     /// Identity, labels, owners.
@@ -51,13 +49,11 @@ pub struct Pod {
 
 impl Pod {
     /// The pod's name.
-    #[must_use]
     pub fn name(&self) -> PodName {
         PodName(self.meta.name.clone())
     }
 
     /// Whether `host` refers to this pod.
-    #[must_use]
     pub fn is_host(&self, host: &str) -> bool {
         let mut labels = host.split('.');
         let is_service = labels.next().is_some_and(|first| self.service_names.iter().any(|name| name == first))
@@ -68,31 +64,26 @@ impl Pod {
     }
 
     /// Returns a condition by its type.
-    #[must_use]
     pub fn condition(&self, kind: &str) -> Option<&Condition> {
         self.conditions.iter().find(|condition| condition.kind == kind)
     }
 
     /// Whether the pod is ready and not terminating.
-    #[must_use]
     pub fn is_ready(&self) -> bool {
         self.meta.deleting.is_none() && self.condition("Ready").is_some_and(|ready| ready.status == "True")
     }
 
     /// The revision of the template that the pod was created from.
-    #[must_use]
     pub fn revision(&self) -> Option<&str> {
         self.meta.labels.get(REVISION_LABEL).map(String::as_str)
     }
 
     /// The restarts of all containers together.
-    #[must_use]
     pub fn restarts(&self) -> u32 {
         self.container_states.iter().map(|state| state.restarts).sum()
     }
 
     /// Whether the container is running.
-    #[must_use]
     pub fn runs(&self, container: &ContainerName) -> bool {
         self.container_states.iter().any(|state| state.name == *container && matches!(state.now, Phase::Running { .. }))
     }
@@ -122,7 +113,6 @@ pub enum Phase {
     Waiting {
         /// The reason: `ImagePullBackOff`, `CrashLoopBackOff`.
         reason: String,
-        /// The message.
         message: String,
     },
     /// It is running.
@@ -140,13 +130,11 @@ pub enum Phase {
 /// How a container terminated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct End {
-    /// The exit code.
     pub exit_code: i32,
     /// The reason: `Error`, `OOMKilled`, `Completed`.
     pub reason: String,
     /// Its termination message, if it wrote one.
     pub message: String,
-    /// The time.
     pub at: Option<Timestamp>,
 }
 
@@ -156,7 +144,6 @@ pub struct End {
 pub struct ContainerLog {
     /// The uid of its pod.
     pub pod_uid: Uid,
-    /// The container.
     pub container: ContainerName,
     /// The lines.
     pub text: String,
@@ -165,7 +152,6 @@ pub struct ContainerLog {
 /// Whether `host` refers to a pod, which may no longer exist: by IP address, or by name, alone or with Service and namespace.
 ///
 /// A database can have members in several namespaces whose pods have the same names.
-#[must_use]
 pub fn is_at(namespace: &Namespace, pod: &str, ip: Option<&str>, host: &str) -> bool {
     let is_address = ip.is_some_and(|ip| !ip.is_empty() && ip == host);
     let mut labels = host.split('.');

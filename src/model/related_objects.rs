@@ -8,7 +8,6 @@ use super::{Meta, Namespace, PodName, Selector, Uid};
 /// A PodDisruptionBudget.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pdb {
-    /// Identity.
     pub meta: Meta,
     /// The protected pods. An empty selector protects every pod of the namespace.
     pub selector: Selector,
@@ -52,7 +51,6 @@ pub struct Autoscaler {
 /// The annotation of a Service whose selector must follow the primary. A promotion sets it, so that a reverted selector is found.
 pub const WRITES_ANNOTATION: &str = "kubectl-stateful.io/selects-primary";
 
-/// A Service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Service {
     /// Identity and labels.
@@ -69,7 +67,6 @@ pub struct Service {
 
 impl Service {
     /// Whether `host` is its name, alone or with its namespace.
-    #[must_use]
     pub fn is_host(&self, host: &str) -> bool {
         let mut labels = host.split('.');
         labels.next() == Some(&self.meta.name)
@@ -77,7 +74,6 @@ impl Service {
     }
 
     /// Whether it is headless: pods get DNS names, the Service has no IP address.
-    #[must_use]
     pub fn is_headless(&self) -> bool {
         self.cluster_ip == "None"
     }
@@ -88,11 +84,9 @@ impl Service {
 pub struct Endpoint {
     /// The namespace of the Service and the pod.
     pub namespace: Namespace,
-    /// The Service.
     pub service: String,
     /// The host name of the pod's DNS name.
     pub hostname: Option<String>,
-    /// The pod.
     pub pod: Option<PodName>,
     /// Its IP addresses.
     pub addresses: Vec<String>,
@@ -106,11 +100,8 @@ pub struct Endpoint {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AddressList {
-    /// Its kind.
     pub kind: AddressListKind,
-    /// Its name.
     pub name: String,
-    /// Its uid.
     pub uid: Uid,
 }
 
@@ -149,7 +140,6 @@ pub struct Event {
     pub severity: String,
     /// The reason, one word.
     pub reason: String,
-    /// The message.
     pub message: String,
     /// When it last occurred.
     pub last_seen: Option<Timestamp>,

@@ -15,7 +15,6 @@ fn is_public(path: &[&str]) -> bool {
 }
 
 /// Whether the first argument of a container names a program, such as a start script, that an entrypoint would run instead of the server.
-#[must_use]
 pub fn is_other_program(argument: &str) -> bool {
     let servers = ["postgres", "mysqld", "mariadbd", "redis-server", "valkey-server"];
     !argument.starts_with('-') && !servers.contains(&argument)
@@ -71,13 +70,11 @@ pub struct Revision {
 
 impl Revision {
     /// Whether a user means it by this word: its number, its name, or the hash in its name.
-    #[must_use]
     pub fn is_called(&self, word: &str) -> bool {
         word == self.name || word == self.number.to_string() || self.name.rsplit('-').next() == Some(word)
     }
 
     /// Describes each field that differs in another revision: "containers.db.image postgres:17.1 -> postgres:17.2".
-    #[must_use]
     pub fn changes(&self, other: &Self) -> Vec<String> {
         let (old, new) = (self.fields(), other.fields());
         let paths: BTreeSet<_> = old.keys().chain(new.keys()).filter(|path| old.get(*path) != new.get(*path)).collect();
@@ -101,7 +98,6 @@ impl Revision {
     }
 
     /// Whether the containers of another revision start in the same way and in the same directories, or are new and mount nothing.
-    #[must_use]
     pub fn starts_like(&self, other: &Self) -> bool {
         let volumes = |one: &Self| one.template["spec"]["volumes"].as_array().cloned().unwrap_or_default();
         // A volume may have the start script or the configuration.
@@ -118,7 +114,6 @@ impl Revision {
     }
 
     /// The images of its containers.
-    #[must_use]
     pub fn images(&self) -> Vec<String> {
         let containers = self.template["spec"]["containers"].as_array().into_iter().flatten();
         containers.filter_map(|container| Some(container["image"].as_str()?.to_owned())).collect()

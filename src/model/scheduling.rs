@@ -29,7 +29,6 @@ pub struct AntiAffinityTerm {
     pub topology: String,
 }
 
-/// A toleration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Toleration {
     /// The taint's key; empty matches every key.
@@ -44,14 +43,12 @@ pub struct Toleration {
 
 impl SchedulingRules {
     /// Whether the pod can be scheduled on a node with this taint. `PreferNoSchedule` never prevents it.
-    #[must_use]
     pub fn tolerates(&self, taint: &Taint) -> bool {
         !matches!(taint.effect.as_str(), "NoSchedule" | "NoExecute")
             || self.tolerations.iter().any(|toleration| toleration.covers(taint))
     }
 
     /// Whether the pod tolerates all `NoSchedule` taints.
-    #[must_use]
     pub fn tolerates_everything(&self) -> bool {
         self.tolerations.iter().any(|one| {
             one.key.is_empty() && one.operator == "Exists" && matches!(one.effect.as_str(), "" | "NoSchedule")
@@ -59,14 +56,12 @@ impl SchedulingRules {
     }
 
     /// Whether the pod can be scheduled on a cordoned node.
-    #[must_use]
     pub fn tolerates_cordon(&self) -> bool {
         let (key, effect) = (UNSCHEDULABLE_TAINT.to_owned(), "NoSchedule".to_owned());
         self.tolerates(&Taint { key, value: String::new(), effect })
     }
 
     /// Whether a node matches the node selector and the node affinity.
-    #[must_use]
     pub fn selects(&self, node: &Node) -> bool {
         let labels = &node.meta.labels;
         self.labels.iter().all(|(key, value)| labels.get(key) == Some(value))

@@ -27,13 +27,11 @@ pub struct Script<'a> {
 
 impl<'a> Script<'a> {
     /// Creates a command from a script and its arguments.
-    #[must_use]
     pub fn argv(text: &str, arguments: &[&str]) -> Vec<String> {
         ["sh", "-c", text, NAME].iter().chain(arguments).map(|word| (*word).to_owned()).collect()
     }
 
     /// Finds the script in a command; `None` if it is another program.
-    #[must_use]
     pub fn of(argv: &'a [String]) -> Option<Self> {
         match argv {
             [shell, flag, text, name, arguments @ ..] if shell == "sh" && flag == "-c" && name == NAME => {
@@ -44,14 +42,12 @@ impl<'a> Script<'a> {
     }
 
     /// The command that runs any script from its standard input.
-    #[must_use]
     pub fn command() -> Vec<String> {
         Self::argv(&format!(r#"{LOADER}; eval "$script""#), &[])
     }
 
     /// Like [`Self::command`], but it runs the script again for each further line of its input, which has the next timeout in seconds. Each
     /// time, both streams end with `delimiter`, and the standard output then has the exit code. It ends after `idle_seconds` without input.
-    #[must_use]
     pub fn repeating_command(delimiter: &str, timeout_seconds: u64, idle_seconds: u64) -> Vec<String> {
         Self::argv(
             &format!("{LOADER}; {REPEATER}"),
@@ -60,7 +56,6 @@ impl<'a> Script<'a> {
     }
 
     /// The start of its standard input. `keep_stdin_open` means that more follows, which the script reads.
-    #[must_use]
     pub fn input(&self, keep_stdin_open: bool) -> String {
         let quoted = self.arguments.iter().map(|word| format!(" '{}'", word.replace('\'', r"'\''")));
         let arguments: String = quoted.collect();
@@ -85,7 +80,6 @@ pub enum Outcome {
 impl Outcome {
     /// Reads the result of a command. The last line of a script is `ok VALUE`, or `again`, `failed` or `unknown` with a reason
     /// (`engine/result.sh`). Other programs have only their exit code.
-    #[must_use]
     pub fn of(argv: &[String], answer: Answer) -> Self {
         let (exit_code, stdout, stderr) = match answer {
             Answer::Ended { exit_code, stdout, stderr } => (exit_code, stdout, stderr),
@@ -99,7 +93,6 @@ impl Outcome {
     }
 
     /// Reads the result of a script from its output; a log has both streams in one.
-    #[must_use]
     pub fn of_script(stdout: &str, stderr: &str) -> Self {
         let last = stdout.lines().map(str::trim_end).rfind(|line| !line.is_empty()).unwrap_or_default();
         let (word, rest) = last.split_once(' ').unwrap_or((last, ""));

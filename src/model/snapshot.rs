@@ -82,19 +82,16 @@ impl Snapshot {
     }
 
     /// Returns the gap of a resource that could not be read completely.
-    #[must_use]
     pub fn gap(&self, resource: Resource) -> Option<&Gap> {
         self.gaps.iter().find(|gap| gap.resource == resource)
     }
 
     /// Whether a resource was read completely. Otherwise an object that is not in its list may exist.
-    #[must_use]
     pub fn has_read(&self, resource: Resource) -> bool {
         self.gap(resource).is_none()
     }
 
     /// The StatefulSets of each database, in the order of their first ones.
-    #[must_use]
     pub fn databases(&self) -> Vec<Vec<&Workload>> {
         let (mut databases, mut positions) = (Vec::<Vec<&Workload>>::new(), std::collections::HashMap::new());
         for set in &self.workloads {
@@ -108,13 +105,11 @@ impl Snapshot {
     }
 
     /// The StatefulSets of the database to which one belongs, including itself.
-    #[must_use]
     pub fn database_of(&self, set: &Workload) -> Vec<&Workload> {
         self.workloads.iter().filter(|other| set.is_in_database_of(other)).collect()
     }
 
     /// The pods that these StatefulSets control, in the order of StatefulSets and ordinals.
-    #[must_use]
     pub fn pods_of(&self, sets: &[&Workload]) -> Vec<&Pod> {
         let of_set = |set: &&Workload| {
             let is_member = |pod: &&Pod| pod.meta.controller().is_some_and(|owner| owner.uid == set.meta.uid);
@@ -134,7 +129,6 @@ impl Snapshot {
     }
 
     /// A copy with only the database of a StatefulSet, and without most objects of others, so that it is cheap to analyse again.
-    #[must_use]
     pub fn around(&self, set: &Uid) -> Self {
         fn copy<T: Clone>(list: &[T], is_kept: impl Fn(&T) -> bool) -> Vec<T> {
             list.iter().filter(|one| is_kept(one)).cloned().collect()
@@ -171,25 +165,21 @@ impl Snapshot {
     }
 
     /// Finds a pod. It is known to be deleted only if all pods were read.
-    #[must_use]
     pub fn pod(&self, uid: &Uid) -> Known<Option<&Pod>> {
         self.found(Resource::Pods, self.pods.iter().find(|pod| pod.meta.uid == *uid))
     }
 
     /// Finds a PVC. It is known to be deleted only if all PVCs were read.
-    #[must_use]
     pub fn claim(&self, uid: &Uid) -> Known<Option<&Claim>> {
         self.found(Resource::Claims, self.claims.iter().find(|claim| claim.meta.uid == *uid))
     }
 
     /// Finds a PV. It is known to be deleted only if all PVs were read.
-    #[must_use]
     pub fn volume(&self, uid: &Uid) -> Known<Option<&Volume>> {
         self.found(Resource::Volumes, self.volumes.iter().find(|volume| volume.meta.uid == *uid))
     }
 
     /// The result of a search in the objects of a resource: "not found" is unknown if they were not all read.
-    #[must_use]
     pub fn found<T>(&self, resource: Resource, found: Option<T>) -> Known<Option<T>> {
         match (found, self.gap(resource)) {
             (None, Some(gap)) => Known::unknown(gap.to_string()),
@@ -302,7 +292,6 @@ pub struct UnfinishedRun {
 
 impl RunState {
     /// Whether no other change of the database can start.
-    #[must_use]
     pub fn blocks_changes(self) -> bool {
         !matches!(self, Self::Abandoned { .. } | Self::PrimaryEvicted)
     }
@@ -407,7 +396,6 @@ impl fmt::Display for Resource {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Gap {
-    /// The resource.
     pub resource: Resource,
     /// The reason, as a lower-case fragment: "forbidden: list nodes".
     pub why: String,
@@ -441,7 +429,6 @@ pub struct Probe {
 pub struct ProbeOutput {
     /// The pod's namespace.
     pub namespace: Namespace,
-    /// The pod.
     pub pod: PodName,
     /// The pod's uid: the output of an earlier pod of the same name does not count.
     pub pod_uid: Uid,
@@ -461,7 +448,6 @@ pub enum Answer {
     /// The command has ended.
     #[serde(rename_all = "camelCase")]
     Ended {
-        /// The exit code.
         exit_code: i32,
         /// The standard output.
         stdout: String,
@@ -474,7 +460,6 @@ pub enum Answer {
 
 impl Answer {
     /// Returns the error message of a failed command: the first line that is not a JSON log record, which some print before it.
-    #[must_use]
     pub fn error_message(stderr: &str) -> Option<&str> {
         let lines = || stderr.lines().map(str::trim).filter(|line| !line.is_empty());
         lines().find(|line| !line.starts_with('{')).or_else(|| lines().next())

@@ -35,7 +35,6 @@ pub enum RetainedData {
 
 impl RetainedData {
     /// The value of [`RETAINED_DATA_LABEL`].
-    #[must_use]
     pub fn word(self) -> &'static str {
         match self {
             Self::Superseded => "superseded",
@@ -47,7 +46,6 @@ impl RetainedData {
 
     /// Reads the labels of a PV. Its data is superseded only while its successor among `volumes` is in use, or superseded itself. Unknown
     /// data may be unique.
-    #[must_use]
     pub fn of(volume: &Volume, volumes: &[Volume]) -> Self {
         let labelled = |volume: &Volume| {
             let word = volume.meta.labels.get(RETAINED_DATA_LABEL).map(String::as_str);
@@ -66,13 +64,11 @@ impl RetainedData {
     }
 
     /// Whether some of the data may exist on no other volume.
-    #[must_use]
     pub fn may_be_only_copy(self) -> bool {
         matches!(self, Self::Rescued | Self::Unique)
     }
 
     /// Describes the data, as the object of a sentence.
-    #[must_use]
     pub fn describe(self, member: &PodName) -> String {
         match self {
             Self::Superseded => format!("the data of {member} from before its migration or rebuild"),
@@ -93,7 +89,6 @@ const INSTALLATION_SECONDS: i64 = 3600;
 const LABEL_LENGTH: usize = 63;
 
 /// The label value of a member: `NAMESPACE.POD`, or a hash of it if that is too long.
-#[must_use]
 pub fn retained_for(namespace: &Namespace, pod: &PodName) -> String {
     let full_name = format!("{namespace}.{pod}");
     if full_name.len() <= LABEL_LENGTH { full_name } else { short_hash(&full_name) }
@@ -106,7 +101,6 @@ pub(super) fn short_hash(name: &str) -> String {
 }
 
 /// The name of the temporary PVC with which a migration provisions the new volume of a PVC.
-#[must_use]
 pub fn copy_claim_name(claim: &str) -> String {
     format!("kubectl-stateful-{claim}")
 }
@@ -167,7 +161,6 @@ pub enum Expansion<'a> {
 
 impl Claim {
     /// The state of its expansion.
-    #[must_use]
     pub fn expansion(&self) -> Expansion<'_> {
         let condition = |end: &str| self.conditions.iter().find(|one| one.kind.ends_with(end) && one.status == "True");
         let error = condition("ResizeError").map(|error| error.message.as_str());
@@ -186,8 +179,6 @@ impl Claim {
         }
     }
 
-    /// Its name.
-    #[must_use]
     pub fn name(&self) -> ClaimName {
         ClaimName(self.meta.name.clone())
     }
@@ -219,7 +210,6 @@ pub struct Volume {
     pub claim: Option<ClaimReference>,
     /// Its storage class.
     pub class: String,
-    /// Its access modes.
     pub access_modes: Vec<String>,
     /// Its size, in bytes.
     pub capacity_bytes: Option<u64>,
@@ -233,20 +223,16 @@ pub struct Volume {
 
 impl Volume {
     /// Whether it belongs to a failed primary, and has [`super::FENCE_LABEL`].
-    #[must_use]
     pub fn is_fenced(&self) -> bool {
         let (key, value) = super::FENCE_LABEL;
         self.meta.labels.get(key).is_some_and(|own| own == value)
     }
 
-    /// Its name.
-    #[must_use]
     pub fn name(&self) -> VolumeName {
         VolumeName(self.meta.name.clone())
     }
 
     /// Its CSI driver; `None` for types that Kubernetes mounts itself.
-    #[must_use]
     pub fn driver(&self) -> Option<&str> {
         Some(self.source.as_str()).filter(|source| !matches!(*source, "" | "local" | "hostPath" | "nfs" | "other"))
     }
@@ -263,7 +249,6 @@ pub struct NodeTerm {
 
 impl NodeTerm {
     /// Whether a node matches the term. An empty term matches no node, as in the scheduler.
-    #[must_use]
     pub fn matches(&self, node: &Node) -> bool {
         let empty = self.labels.is_empty() && self.fields.is_empty();
         let fields = || BTreeMap::from([("metadata.name".to_owned(), node.meta.name.clone())]);
@@ -284,7 +269,6 @@ pub struct ClaimReference {
     pub uid: Uid,
 }
 
-/// A StorageClass.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StorageClass {
     /// Identity and annotations.
@@ -301,7 +285,6 @@ pub struct StorageClass {
 
 impl StorageClass {
     /// Whether PVCs without a storage class get this one.
-    #[must_use]
     pub fn is_default(&self) -> bool {
         self.meta.annotations.get("storageclass.kubernetes.io/is-default-class").is_some_and(|value| value == "true")
     }
@@ -315,7 +298,6 @@ pub struct VolumeUsage {
     pub namespace: Namespace,
     /// The pod that mounts it.
     pub pod: PodName,
-    /// The PVC.
     pub claim: ClaimName,
     /// The used space, in bytes.
     pub used_bytes: u64,
@@ -337,13 +319,11 @@ pub struct VolumeUsage {
 
 impl VolumeUsage {
     /// The usage at which writes fail, in bytes. `df` uses the same base for its percentage.
-    #[must_use]
     pub fn usable_bytes(&self) -> u64 {
         self.capacity_bytes.saturating_sub(self.reserved_bytes.unwrap_or(0))
     }
 
     /// The seconds until it is full, at the rate since an earlier measurement; `None` if it has not grown.
-    #[must_use]
     pub fn extrapolate(&self, earlier: &Self) -> Option<u64> {
         let seconds = u64::try_from(self.at?.duration_since(earlier.at?).as_secs()).ok().filter(|time| *time > 0)?;
         let free = self.usable_bytes().saturating_sub(self.used_bytes);

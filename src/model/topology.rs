@@ -68,38 +68,32 @@ impl Topology {
     }
 
     /// Returns the member of a pod.
-    #[must_use]
     pub fn member(&self, pod: &PodName) -> Option<&Member> {
         self.members.iter().find(|member| member.pod == *pod)
     }
 
     /// The engine's finding of a kind about the member of a pod.
-    #[must_use]
     pub fn finding_about(&self, pod: &PodName, code: Code) -> Option<&Finding> {
         self.findings.iter().find(|one| one.code == code && one.subject.strip_prefix("pod/") == Some(pod.as_str()))
     }
 
     /// Whether the role of a pod's member is known.
-    #[must_use]
     pub fn has_role(&self, pod: &PodName) -> bool {
         self.member(pod).is_some_and(|member| member.role.value().is_some())
     }
 
     /// Whether all members are equal: such a cluster has no primary and needs none.
-    #[must_use]
     pub fn is_peer_cluster(&self) -> bool {
         Role::are_peers(self.members.iter().filter_map(|member| member.role.value().copied()))
     }
 
     /// Whether the members have the data of different clusters.
-    #[must_use]
     pub fn has_several_clusters(&self) -> bool {
         let mut ids = self.members.iter().filter_map(|member| member.system_id.as_ref());
         ids.next().is_some_and(|first| ids.any(|other| other != first))
     }
 
     /// Whether different clusters make it unknown which members are copies of each other. In one StatefulSet with a primary, that decides.
-    #[must_use]
     pub fn has_unrelated_members(&self, workload: &Workload) -> bool {
         (workload.database.is_some() || self.is_peer_cluster()) && self.has_several_clusters()
     }
@@ -126,11 +120,9 @@ pub struct MemberBlocker {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Member {
-    /// The pod.
     pub pod: PodName,
     /// The engine's name of the member, if it differs from the pod's.
     pub name: Option<String>,
-    /// Its role.
     pub role: Known<Role>,
     /// Why its server could not be queried, if that is why its role is unknown. The server may be well.
     #[serde(skip)]
@@ -178,7 +170,6 @@ pub struct Member {
 
 impl Member {
     /// Creates a member whose state is unknown.
-    #[must_use]
     pub fn unknown(pod: PodName, why: &str) -> Self {
         Self {
             pod,
@@ -228,7 +219,6 @@ pub enum Role {
 impl Role {
     /// Whether the known roles are those of a cluster of equal members. Detached members occur in every kind of cluster, so they only count
     /// if there is no other role.
-    #[must_use]
     pub fn are_peers(roles: impl Iterator<Item = Self>) -> bool {
         let roles: Vec<Self> = roles.collect();
         let has = |expected: &[Self]| roles.iter().any(|role| expected.contains(role));
@@ -236,7 +226,6 @@ impl Role {
     }
 
     /// The name of the role on screens.
-    #[must_use]
     pub fn word(self) -> &'static str {
         match self {
             Self::Primary => "primary",
@@ -267,13 +256,11 @@ impl Lag {
     const MAX_DELAY_MS: u64 = 10_000;
 
     /// Creates a lag from the difference between the timestamps of the primary and the replica.
-    #[must_use]
     pub fn of_timestamps(delay_ms: u64) -> Self {
         Self { bytes: Known::unknown(Self::ONLY_TIME), delay_ms: Known::Value(delay_ms) }
     }
 
     /// Whether it was measured by timestamps, and is short. Other delays prove nothing: they omit changes that were not received yet.
-    #[must_use]
     pub fn is_short_delay(&self) -> bool {
         self.bytes.why() == Some(Self::ONLY_TIME) && self.delay_ms.value().is_some_and(|ms| *ms <= Self::MAX_DELAY_MS)
     }
@@ -309,7 +296,6 @@ pub struct SyncRule {
 
 impl SyncRule {
     /// The number of confirming replicas, if it is known to be too low for a commit.
-    #[must_use]
     pub fn too_few(&self) -> Option<u32> {
         self.confirming.value().copied().filter(|confirming| *confirming < self.wanted)
     }
@@ -332,7 +318,6 @@ pub struct Sessions {
 
 impl Sessions {
     /// The total number.
-    #[must_use]
     pub fn total(self) -> u32 {
         self.active + self.idle + self.idle_in_transaction + self.unclassified
     }
@@ -344,7 +329,6 @@ impl Sessions {
 pub struct Slot {
     /// The member that has the slot.
     pub pod: PodName,
-    /// Its name.
     pub name: String,
     /// The pod of the member that uses it, if known.
     pub reader: Option<PodName>,

@@ -7,7 +7,6 @@ use super::{Meta, NodeName, Taint, Toleration};
 /// The last heartbeat of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Heartbeat {
-    /// The node.
     pub node: NodeName,
     /// When its kubelet last renewed its lease, by the clock of the node.
     pub renewed: Option<Timestamp>,
@@ -18,7 +17,6 @@ pub struct Heartbeat {
 pub struct StrandedPod {
     /// Identity, labels, owners.
     pub meta: Meta,
-    /// The node.
     pub node: NodeName,
     /// The taints that it tolerates.
     pub tolerations: Vec<Toleration>,
@@ -26,7 +24,6 @@ pub struct StrandedPod {
 
 impl StrandedPod {
     /// Whether it tolerates a taint.
-    #[must_use]
     pub fn survives_eviction(&self, taint: &Taint) -> bool {
         self.tolerations.iter().any(|toleration| toleration.covers(taint))
     }

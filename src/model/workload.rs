@@ -23,7 +23,6 @@ pub struct Database {
     pub is_inferred: bool,
 }
 
-/// A StatefulSet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Workload {
     /// Identity, labels, owners.
@@ -60,38 +59,32 @@ pub struct Workload {
 
 impl Workload {
     /// The name of its database.
-    #[must_use]
     pub fn database_name(&self) -> &str {
         self.database.as_ref().map_or(&self.meta.name, |database| &database.name)
     }
 
     /// Its database in a sentence: `database/orders`, or `statefulset/db` if there is no other StatefulSet.
-    #[must_use]
     pub fn database_display(&self) -> String {
         self.database.as_ref().map_or_else(|| self.display(), |database| format!("database/{}", database.name))
     }
 
     /// Whether both are the same StatefulSet, or belong to the same database.
-    #[must_use]
     pub fn is_in_database_of(&self, other: &Self) -> bool {
         self.meta.namespace == other.meta.namespace && self.database_name() == other.database_name()
     }
 
     /// Whether its annotation declares that its pod template never changes the role of an existing member.
-    #[must_use]
     pub fn keeps_role(&self) -> bool {
         self.meta.annotations.get("kubectl-stateful.io/keeps-role").is_some_and(|value| value == "true")
     }
 
     /// The grace period of its pods, in seconds.
-    #[must_use]
     pub fn grace_seconds(&self) -> u32 {
         const DEFAULT: u32 = 30;
         self.template.grace_seconds.and_then(|seconds| u32::try_from(seconds).ok()).unwrap_or(DEFAULT)
     }
 
     /// The variable by which the image sets the role of its member at every start, as those of Bitnami do.
-    #[must_use]
     pub fn role_variable(&self) -> Option<&str> {
         let sets_role = |name: &&String| {
             name.ends_with("_REPLICATION_MODE")
@@ -101,7 +94,6 @@ impl Workload {
     }
 
     /// Describes the init containers that can write to a volume of a container: "clone writes to volume data".
-    #[must_use]
     pub fn init_writers(&self, container: &ContainerName) -> Vec<String> {
         let is_writable = |volume: &str| {
             self.claim_templates.iter().any(|template| template.name == volume)
@@ -115,61 +107,50 @@ impl Workload {
     }
 
     /// Whether a user means it by this name: its own, or that of its database.
-    #[must_use]
     pub fn is_called(&self, name: &WorkloadName) -> bool {
         self.meta.name == name.0 || self.database_name() == name.0
     }
 
-    /// Its name.
-    #[must_use]
     pub fn name(&self) -> WorkloadName {
         WorkloadName(self.meta.name.clone())
     }
 
     /// The ordinals in range.
-    #[must_use]
     pub fn ordinals(&self) -> std::ops::Range<u32> {
         self.first_ordinal..self.first_ordinal.saturating_add(self.replicas)
     }
 
     /// The name of an ordinal's pod.
-    #[must_use]
     pub fn pod_name(&self, ordinal: u32) -> PodName {
         PodName(format!("{}-{ordinal}", self.meta.name))
     }
 
     /// The ordinal in a pod's name; `None` if the name does not belong to this StatefulSet.
-    #[must_use]
     pub fn ordinal_of(&self, pod: &str) -> Option<u32> {
         parse_ordinal(pod.strip_prefix(self.meta.name.as_str())?.strip_prefix('-')?)
     }
 
     /// `statefulset/NAME`.
-    #[must_use]
     pub fn display(&self) -> String {
         format!("statefulset/{}", self.meta.name)
     }
 
     /// Whether the partition of a rolling update keeps an ordinal on the old revision. It counts from the first ordinal.
-    #[must_use]
     pub fn is_held_by_partition(&self, ordinal: u32) -> bool {
         matches!(self.update, UpdateStrategy::RollingUpdate { partition, .. } if ordinal < self.first_ordinal.saturating_add(partition))
     }
 
     /// Whether `rollout` has set `OnDelete`, and has not restored the update strategy yet.
-    #[must_use]
     pub fn is_rollout_held(&self) -> bool {
         self.update == UpdateStrategy::OnDelete && self.meta.annotations.contains_key(STRATEGY_ANNOTATION)
     }
 
     /// Whether its status refers to its current spec.
-    #[must_use]
     pub fn is_observed(&self) -> bool {
         self.status.observed_generation.is_none_or(|observed| observed >= self.generation)
     }
 
     /// The reference by which its pods name it as their controller.
-    #[must_use]
     pub fn as_owner(&self) -> super::OwnerReference {
         let (api_version, kind) = ("apps/v1".to_owned(), "StatefulSet".to_owned());
         super::OwnerReference {
@@ -183,7 +164,6 @@ impl Workload {
 }
 
 /// Parses an ordinal as the controller writes it: decimal, without sign or leading zeros.
-#[must_use]
 pub fn parse_ordinal(text: &str) -> Option<u32> {
     let plain =
         !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) && (text == "0" || !text.starts_with('0'));
@@ -274,13 +254,11 @@ pub struct ContainerSpec {
 
 impl ContainerSpec {
     /// The last part of the image's repository, without registry, tag and digest.
-    #[must_use]
     pub fn image_base(&self) -> &str {
         image_base(&self.image)
     }
 
     /// The image's tag, if it has one.
-    #[must_use]
     pub fn image_tag(&self) -> Option<&str> {
         let path = self.image.split('@').next().unwrap_or_default();
         path.rsplit('/').next()?.split_once(':').map(|(_, tag)| tag)
@@ -288,7 +266,6 @@ impl ContainerSpec {
 }
 
 /// The last part of an image's repository, without registry, tag and digest.
-#[must_use]
 pub fn image_base(image: &str) -> &str {
     let path = image.split('@').next().unwrap_or_default();
     let last = path.rsplit('/').next().unwrap_or_default();

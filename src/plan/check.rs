@@ -23,10 +23,7 @@ pub enum Check {
         are: u32,
     },
     /// This member is the primary. Always holds if a failover manager assigns the roles.
-    Primary {
-        /// The member.
-        pod: PodName,
-    },
+    Primary { pod: PodName },
     /// No other member reports that it is the primary. Always holds if there are shards.
     NoPrimaryExcept {
         /// The members that may be the primary.
@@ -36,9 +33,7 @@ pub enum Check {
     },
     /// A member is terminating or no longer on a node, whichever pod it has by now.
     Evicted {
-        /// The member.
         pod: PodName,
-        /// The node.
         node: NodeName,
         /// Whether its termination must have ended.
         stopped: bool,
@@ -66,7 +61,6 @@ pub enum Check {
     UnlessScaledDown {
         /// The number of replicas for which the check was planned.
         from: u32,
-        /// The check.
         check: Box<Self>,
     },
     /// The pods of the first ordinals are ready.
@@ -75,15 +69,9 @@ pub enum Check {
         ordinals: u32,
     },
     /// These members have pods.
-    Exist {
-        /// The pods.
-        pods: Vec<PodName>,
-    },
+    Exist { pods: Vec<PodName> },
     /// The pod with this uid no longer exists; a new one may have its name.
-    PodGone {
-        /// The pod.
-        pod: ObjectRef,
-    },
+    PodGone { pod: ObjectRef },
     /// It is safe to remove the pod of the highest ordinal. Evaluates all safety checks again.
     SafeToRemove {
         /// The pod to be removed.
@@ -99,83 +87,42 @@ pub enum Check {
         deletes_pvcs: bool,
     },
     /// A member is in the cluster of the others, and has caught up.
-    InSync {
-        /// The member.
-        pod: PodName,
-    },
+    InSync { pod: PodName },
     /// A PVC is deleted.
-    ClaimGone {
-        /// The PVC.
-        claim: ObjectRef,
-    },
+    ClaimGone { claim: ObjectRef },
     /// These PVCs still exist, and are not terminating.
-    ClaimsKept {
-        /// The PVCs.
-        claims: Vec<ObjectRef>,
-    },
+    ClaimsKept { claims: Vec<ObjectRef> },
     /// No Service sends writes to a member.
-    NoWritesRouted {
-        /// The member.
-        pod: PodName,
-    },
+    NoWritesRouted { pod: PodName },
     /// A PV is deleted.
-    VolumeGone {
-        /// The PV.
-        volume: ObjectRef,
-    },
+    VolumeGone { volume: ObjectRef },
     /// A ready node can mount a PV.
-    VolumeReachable {
-        /// The PV.
-        volume: ObjectRef,
-    },
+    VolumeReachable { volume: ObjectRef },
     /// A PV still exists.
-    VolumeKept {
-        /// The PV.
-        volume: ObjectRef,
-    },
+    VolumeKept { volume: ObjectRef },
     /// A member has no client sessions, or does not respond.
-    NoClients {
-        /// The member.
-        pod: PodName,
-    },
+    NoClients { pod: PodName },
     /// A member other than this one is the primary, so this one only has replicated data.
-    OtherPrimary {
-        /// The member.
-        pod: PodName,
-    },
+    OtherPrimary { pod: PodName },
     /// Other peers have a complete copy of all data of this one.
-    OtherCopies {
-        /// The member.
-        pod: PodName,
-    },
+    OtherCopies { pod: PodName },
     /// Another check, until an undo has reserved an old volume for its PVC again.
     WhileReleased {
         /// The old PV.
         volume: ObjectRef,
-        /// The check.
         check: Box<Self>,
     },
     /// Another check, as long as a member is on a node and not terminating. It guards a step that stops the member itself.
-    WhileOnNode {
-        /// The member.
-        pod: PodName,
-        /// The node.
-        node: NodeName,
-        /// The check.
-        check: Box<Self>,
-    },
+    WhileOnNode { pod: PodName, node: NodeName, check: Box<Self> },
     /// A Service selects pods by this label.
     Selects {
-        /// The Service.
         service: ObjectRef,
         /// The label in its selector.
         key: String,
-        /// The value.
         value: String,
     },
     /// A Service without selector points to one address and no longer to another one.
     Addressed {
-        /// The Service.
         service: String,
         /// The object that lists its addresses.
         list: AddressList,
@@ -186,7 +133,6 @@ pub enum Check {
     },
     /// A pod has a label with this value, or does not have the label.
     Labelled {
-        /// The pod.
         pod: ObjectRef,
         /// The label.
         key: String,
@@ -197,14 +143,10 @@ pub enum Check {
     Annotated {
         /// The annotation.
         key: String,
-        /// The value.
         value: String,
     },
     /// It is safe to promote this member. Evaluates all safety checks again.
-    SafeToPromote {
-        /// The pod.
-        pod: PodName,
-    },
+    SafeToPromote { pod: PodName },
     /// A switchover that has started needs no more overrides than its plan has.
     NoNewRisks {
         /// The candidate.
@@ -212,7 +154,6 @@ pub enum Check {
     },
     /// It is safe to migrate this member to another node. Evaluates all safety checks again.
     SafeToMove {
-        /// The pod.
         pod: PodName,
         /// The target node; `None` if the scheduler chooses it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -232,7 +173,6 @@ pub enum Check {
     },
     /// A member is scheduled on a node with new volumes: from now on it may write to them.
     ScheduledOn {
-        /// The member.
         pod: PodName,
         /// The node; `None` if the scheduler chooses it.
         to: Option<NodeName>,
@@ -241,7 +181,6 @@ pub enum Check {
     },
     /// A member is ready on a node with new volumes.
     RunsOn {
-        /// The member.
         pod: PodName,
         /// The node; `None` if the scheduler chooses it.
         to: Option<NodeName>,
@@ -250,38 +189,28 @@ pub enum Check {
     },
     /// A node is cordoned, or is not.
     Cordoned {
-        /// The node.
         node: ObjectRef,
         /// Whether it must be cordoned.
         cordoned: bool,
     },
     /// A node is `Ready`.
-    NodeReady {
-        /// The node.
-        node: ObjectRef,
-    },
+    NodeReady { node: ObjectRef },
     /// A node has been `Ready` for long enough that its kubelet has stopped its old pods.
-    NodeStable {
-        /// The node.
-        node: ObjectRef,
-    },
+    NodeStable { node: ObjectRef },
     /// A node has sent no heartbeat since then: its kubelet has not renewed its lease.
     NodeUnreachable {
-        /// The node.
         node: ObjectRef,
         /// The time of the last heartbeat.
         since: Timestamp,
     },
     /// A node has the out-of-service taint, or does not.
     OutOfService {
-        /// The node.
         node: ObjectRef,
         /// Whether it must have the taint.
         tainted: bool,
     },
     /// No pod of a member is scheduled, except the one that is terminating.
     NotScheduled {
-        /// The member.
         member: PodName,
         /// The terminating pod; `None` if there was none.
         terminating: Option<ObjectRef>,
@@ -329,14 +258,12 @@ impl EngineCheck {
     pub const REPORTED_AS_PRIMARY: &str = "reported-as-master";
 
     /// Creates a check with its parameters.
-    #[must_use]
     pub fn new(code: &str, params: &[(&str, &str)], description: impl Into<String>) -> Self {
         let params = params.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         Self { code: code.to_owned(), params, description: description.into() }
     }
 
     /// Returns a parameter; empty if there is none of that name.
-    #[must_use]
     pub fn param(&self, key: &str) -> &str {
         self.params.get(key).map(String::as_str).unwrap_or_default()
     }

@@ -33,7 +33,6 @@ impl Difference {
 }
 
 /// Lists the differences between two plans for the same StatefulSet: replicas first, then objects, steps and notes.
-#[must_use]
 pub fn differences(before: &Plan, now: &Plan) -> Vec<Difference> {
     let mut found = Vec::new();
     found.extend(diff_goal(&before.goal, &now.goal));

@@ -18,33 +18,20 @@ pub enum Effect {
     },
     /// Runs a command in a container until it ends.
     Command {
-        /// The pod.
         pod: ObjectRef,
-        /// The container.
         container: ContainerName,
         /// The text shown in the plan: "drop the replication slot".
         description: String,
-        /// The command.
         operation: Operation,
     },
     /// Repeats a command in a container while it reports `again`, or, without a script, until it succeeds.
-    Poll {
-        /// The pod.
-        pod: ObjectRef,
-        /// The container.
-        container: ContainerName,
-        /// The text shown in the plan.
-        description: String,
-        /// The command.
-        operation: Operation,
-    },
+    Poll { pod: ObjectRef, container: ContainerName, description: String, operation: Operation },
     /// Pipes the output of a command into a command in another pod. It may be a secret, so it is only held in memory.
     Pipe {
         /// The command that writes the output.
         from: Process,
         /// The command that reads it.
         into: Process,
-        /// The text shown in the plan.
         description: String,
     },
     /// Like `Pipe`, into a pod that does not exist yet when the plan is made. It is identified by the volumes it mounts: no two pods
@@ -54,9 +41,7 @@ pub enum Effect {
         from: Process,
         /// The member in whose pod the other command reads it.
         member: PodName,
-        /// The container.
         container: ContainerName,
-        /// The text shown in the plan.
         description: String,
         /// The command that reads.
         operation: Operation,
@@ -67,12 +52,10 @@ pub enum Effect {
         waiter: Process,
         /// The command that acts. It prints `ready`, and does nothing before it reads a line from stdin.
         trigger: Process,
-        /// The text shown in the plan.
         description: String,
     },
     /// Changes a label in a Service's selector, if it still has the old value.
     SetServiceSelector {
-        /// The Service.
         service: ObjectRef,
         /// The label in the selector.
         key: String,
@@ -83,7 +66,6 @@ pub enum Effect {
     },
     /// Changes an address of a Service without selector, if it is still the old one.
     ReplaceEndpoint {
-        /// The Service.
         service: String,
         /// The object that lists its addresses.
         list: AddressList,
@@ -94,7 +76,6 @@ pub enum Effect {
     },
     /// Changes a label of a pod, if it still has the old value.
     Label {
-        /// The pod.
         pod: ObjectRef,
         /// The label.
         key: String,
@@ -112,14 +93,12 @@ pub enum Effect {
     },
     /// Sets the update strategy of a StatefulSet to `OnDelete` and saves its own in an annotation, or restores that.
     HoldRollout {
-        /// The StatefulSet.
         set: WorkloadRef,
         /// Whether to set `OnDelete`.
         held: bool,
     },
     /// Replaces the pod template of a held StatefulSet with that of one of its revisions.
     SetTemplate {
-        /// The StatefulSet.
         set: WorkloadRef,
         /// The revision that the template must have.
         from: String,
@@ -134,13 +113,9 @@ pub enum Effect {
         claims: Vec<(ObjectRef, String)>,
     },
     /// Deletes a PVC, and with most reclaim policies its data.
-    DeleteClaim {
-        /// The PVC.
-        claim: ObjectRef,
-    },
+    DeleteClaim { claim: ObjectRef },
     /// Deletes an unused PV and its data.
     DeleteVolume {
-        /// The PV.
         volume: ObjectRef,
         /// Whether it has no provisioner, or its node no longer exists. Its data may then never be erased, and the PV object is deleted.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -148,14 +123,12 @@ pub enum Effect {
     },
     /// Cordons or uncordons a node.
     Cordon {
-        /// The node.
         node: ObjectRef,
         /// Whether to cordon it.
         cordoned: bool,
     },
     /// Adds or removes the taint that keeps a failed primary from starting on the node of its volumes.
     Fence {
-        /// The node.
         node: ObjectRef,
         /// The failed primary.
         member: PodName,
@@ -165,7 +138,6 @@ pub enum Effect {
     /// Adds the out-of-service taint to a node that is down, or removes it. With the taint, Kubernetes force-deletes the pods there and
     /// detaches their volumes without its kubelet.
     OutOfService {
-        /// The node.
         node: ObjectRef,
         /// Whether to add the taint.
         tainted: bool,
@@ -174,28 +146,20 @@ pub enum Effect {
     },
     /// Deletes a pod. The StatefulSet controller recreates it.
     DeletePod {
-        /// The pod.
         pod: ObjectRef,
         /// The grace period in seconds; never 0, which would force the deletion while the containers may still run.
         grace_seconds: u32,
     },
     /// Evicts a pod, which respects PDBs. The StatefulSet controller recreates it.
-    Evict {
-        /// The pod.
-        pod: ObjectRef,
-    },
+    Evict { pod: ObjectRef },
     /// One stage of a migration that copies or rebuilds volumes.
     Relocate {
-        /// The stage.
         stage: Stage,
         /// The migration.
         relocation: Box<Relocation>,
     },
     /// Changes nothing: the step only waits for its conditions.
-    Wait {
-        /// The text shown in the plan.
-        description: String,
-    },
+    Wait { description: String },
     /// Runs a helper pod on the volumes of a member that is down.
     RunHelperPod(Box<HelperPod>),
     /// Deletes the helper pod.
@@ -224,7 +188,6 @@ pub struct HelperPod {
     pub node: ObjectRef,
     /// The container in the StatefulSet's template whose image and environment it uses.
     pub container: ContainerName,
-    /// The text shown in the plan.
     pub description: String,
     /// The command that it runs. It may start once [`HELPER_INPUT`] exists.
     pub operation: Operation,
@@ -241,17 +204,13 @@ pub const HELPER_INPUT: &str = "/dev/shm/kubectl-stateful";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct EndpointTarget {
-    /// The pod.
     pub pod: ObjectRef,
-    /// Its address.
     pub address: String,
-    /// Its node.
     pub node: NodeName,
 }
 
 impl EndpointTarget {
     /// The address of a pod; `None` if it has none yet.
-    #[must_use]
     pub fn of(pod: &Pod) -> Option<Self> {
         Some(Self { pod: ObjectRef::of(&pod.meta), address: pod.ip.clone()?, node: pod.node.clone()? })
     }
@@ -261,11 +220,8 @@ impl EndpointTarget {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Process {
-    /// The pod.
     pub pod: ObjectRef,
-    /// The container.
     pub container: ContainerName,
-    /// The command.
     pub operation: Operation,
 }
 
@@ -338,7 +294,6 @@ pub enum AppliedWhen {
 
 impl AppliedWhen {
     /// The check that shows the effect; `None` if it is sent again instead.
-    #[must_use]
     pub fn check(&self) -> Option<&Check> {
         if let Self::Observed(check) = self { Some(check) } else { None }
     }
@@ -346,13 +301,11 @@ impl AppliedWhen {
 
 impl Effect {
     /// Whether it may be interrupted while it runs, and started again later.
-    #[must_use]
     pub fn is_interruptible(&self) -> bool {
         matches!(self, Self::Relocate { stage, .. } if stage.is_interruptible())
     }
 
     /// The commands that it runs, each with the name of its pod.
-    #[must_use]
     #[expect(clippy::wildcard_enum_match_arm, reason = "the other effects are requests to the API server")]
     pub fn operations(&self) -> Vec<(&str, &Operation)> {
         fn of(process: &Process) -> (&str, &Operation) {
@@ -370,7 +323,6 @@ impl Effect {
     }
 
     /// The PVC or PV that it deletes, with kubectl's name of its kind.
-    #[must_use]
     pub fn deleted_storage(&self) -> Option<(&'static str, &ObjectRef)> {
         if let Self::DeleteClaim { claim } = self {
             return Some(("pvc", claim));
@@ -379,13 +331,11 @@ impl Effect {
     }
 
     /// Whether it changes the pods to which a Service sends clients.
-    #[must_use]
     pub fn redirects_clients(&self) -> bool {
         matches!(self, Self::SetServiceSelector { .. } | Self::Label { .. } | Self::ReplaceEndpoint { .. })
     }
 
     /// The pods that it changes or refers to.
-    #[must_use]
     pub fn members(&self) -> Vec<&str> {
         match self {
             Self::SetServiceSelector { from, to, .. } => vec![from, to],
@@ -416,7 +366,6 @@ impl Effect {
     }
 
     /// The permissions that it needs.
-    #[must_use]
     pub fn permissions(&self) -> Vec<Permission> {
         match self {
             Self::SetReplicas { .. } => vec![

@@ -9,13 +9,9 @@ use serde::Serialize;
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", tag = "event")]
 pub enum Event {
     /// A step starts; its requirements are checked first.
-    Started {
-        /// The step.
-        step: usize,
-    },
+    Started { step: usize },
     /// A step is waiting.
     Waiting {
-        /// The step.
         step: usize,
         /// The condition that is not met yet, and why.
         why: String,
@@ -31,7 +27,6 @@ pub enum Event {
     },
     /// A step is done.
     Done {
-        /// The step.
         step: usize,
         /// The duration, in milliseconds.
         #[serde(serialize_with = "milliseconds")]
@@ -39,7 +34,6 @@ pub enum Event {
     },
     /// An error occurred, and the executor retries.
     Retrying {
-        /// The step.
         step: usize,
         /// The error.
         why: String,

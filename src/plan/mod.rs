@@ -81,7 +81,6 @@ pub struct ObjectRef {
 
 impl ObjectRef {
     /// Refers to an object.
-    #[must_use]
     pub fn of(meta: &Meta) -> Self {
         Self { name: meta.name.clone(), uid: meta.uid.clone() }
     }
@@ -90,17 +89,13 @@ impl ObjectRef {
 /// The StatefulSet that a plan changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkloadRef {
-    /// Its namespace.
     pub namespace: Namespace,
-    /// Its name.
     pub name: WorkloadName,
-    /// Its uid.
     pub uid: Uid,
 }
 
 impl WorkloadRef {
     /// Refers to a StatefulSet.
-    #[must_use]
     pub fn of(set: &Workload) -> Self {
         Self { namespace: set.meta.namespace.clone(), name: set.name(), uid: set.meta.uid.clone() }
     }
@@ -135,7 +130,6 @@ pub enum Goal {
     },
     /// Migrate a member to another node.
     Migrate {
-        /// The member.
         pod: PodName,
         /// The source node.
         from: NodeName,
@@ -147,15 +141,9 @@ pub enum Goal {
         empty: bool,
     },
     /// Delete the old volumes of a member after its migration.
-    Finish {
-        /// The member.
-        pod: PodName,
-    },
+    Finish { pod: PodName },
     /// Replace the pod of a member.
-    Restart {
-        /// The member.
-        pod: PodName,
-    },
+    Restart { pod: PodName },
     /// Keep the controller from replacing pods, or let it do so again.
     Rollout {
         /// Whether the update strategy is `OnDelete` afterwards.
@@ -207,7 +195,6 @@ impl std::fmt::Display for Goal {
 pub struct Confirmation {
     /// The statement that the user confirms: "unreplicated transactions on db-0 are lost".
     pub statement: String,
-    /// The word.
     pub word: String,
 }
 
@@ -232,7 +219,6 @@ pub struct WritePause {
 
 impl WritePause {
     /// The step after which commits succeed.
-    #[must_use]
     pub fn end(self) -> usize {
         self.last.saturating_add(self.blocked_steps)
     }
@@ -250,7 +236,6 @@ pub struct Plan {
     pub made_at: Timestamp,
     /// Its purpose.
     pub goal: Goal,
-    /// The StatefulSet.
     pub workload: WorkloadRef,
     /// The other StatefulSets of its database.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -295,13 +280,11 @@ pub struct Plan {
     /// The rolling restart that continues after this run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part_of: Option<RollingRestart>,
-    /// The steps.
     pub steps: Vec<Step>,
 }
 
 impl Plan {
     /// Finds the step with a stage of a migration.
-    #[must_use]
     pub fn stage(&self, stage: Stage) -> Option<(usize, &Relocation)> {
         self.steps.iter().enumerate().find_map(|(index, step)| {
             let Effect::Relocate { stage: found, relocation } = &step.effect else { return None };
@@ -315,25 +298,21 @@ impl Plan {
     }
 
     /// The run that has created the temporary objects: for an undo, the run that it reverts.
-    #[must_use]
     pub fn original_run(&self) -> &RunId {
         if let Goal::Undo { of } = &self.goal { of } else { &self.id }
     }
 
     /// Whether it deletes the pod of a member.
-    #[must_use]
     pub fn deletes_pod(&self, member: &PodName) -> bool {
         self.steps.iter().any(|step| matches!(&step.effect, Effect::DeletePod { pod, .. } if pod.name == member.0))
     }
 
     /// Whether it replaces its StatefulSet with one that has another uid.
-    #[must_use]
     pub fn is_recreation(&self) -> bool {
         self.goal == Goal::Resize(Resized::Template)
     }
 
     /// Creates another plan for the same database, with the same settings.
-    #[must_use]
     pub fn sibling(&self, id: RunId, goal: Goal, steps: Vec<Step>) -> Self {
         Self {
             format: FORMAT,
@@ -355,39 +334,33 @@ impl Plan {
     }
 
     /// Whether it has an override.
-    #[must_use]
     pub fn allows(&self, check: &str) -> bool {
         self.overrides.iter().any(|word| word == check)
     }
 
     /// Whether it replaces a primary that does not respond.
-    #[must_use]
     pub fn is_failover(&self) -> bool {
         matches!(self.goal, Goal::Promote { failover: true, .. })
     }
 
     /// If it is a failover without a fence, returns the step that promotes. The failed primary may return and accept writes at any time.
-    #[must_use]
     pub fn unfenced_promotion(&self) -> Option<usize> {
         let has_fence = self.steps.iter().any(|step| matches!(step.effect, Effect::Fence { .. }));
         self.point_of_no_return().filter(|_| self.is_failover() && !has_fence)
     }
 
     /// Whether its operation was never tested on a real cluster of the engine.
-    #[must_use]
     pub fn is_unverified(&self) -> bool {
         self.allows(UNVERIFIED)
     }
 
     /// The index of the step after which nothing can be undone.
-    #[must_use]
     pub fn point_of_no_return(&self) -> Option<usize> {
         self.steps.iter().position(|step| matches!(step.undo, Undo::PointOfNoReturn { .. }))
     }
 
     /// In a switchover: the first step that is journaled together with the promotion. Commands that coordinate it start before the other
     /// steps of their batch.
-    #[must_use]
     pub fn promotion_begins_at(&self) -> Option<usize> {
         let promotion = self.point_of_no_return()?;
         let is_coordinated = matches!(self.steps.get(promotion)?.effect, Effect::Coordinate { .. });
@@ -395,7 +368,6 @@ impl Plan {
     }
 
     /// Whether another plan makes the same changes to the same StatefulSet. Notes may differ: they mention sessions, for example.
-    #[must_use]
     pub fn is_equivalent(&self, other: &Self) -> bool {
         let same = |one: &Self| {
             let mut steps = one.steps.clone();
@@ -416,7 +388,6 @@ impl Plan {
     }
 
     /// Marks the plan as approved.
-    #[must_use]
     pub fn approve(self, _consent: Consent) -> Approved {
         Approved(self)
     }
@@ -438,8 +409,6 @@ pub enum Consent {
 pub struct Approved(Plan);
 
 impl Approved {
-    /// Returns the plan.
-    #[must_use]
     pub fn plan(&self) -> &Plan {
         &self.0
     }

@@ -40,14 +40,12 @@ impl Objection {
     }
 
     /// Adds a hint on how to resolve the objection.
-    #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(hint.into());
         self
     }
 
     /// Makes it possible to override it with `--allow WORD`.
-    #[must_use]
     pub fn allow(mut self, word: &'static str) -> Self {
         self.allow = Some(word);
         self

@@ -15,7 +15,6 @@ pub struct Permission {
 
 impl Permission {
     /// Creates a permission; `resource` may be `RESOURCE/SUBRESOURCE`.
-    #[must_use]
     pub fn new(verb: &'static str, group: &'static str, resource: &'static str) -> Self {
         let (resource, subresource) = resource.split_once('/').unwrap_or((resource, ""));
         Self { verb, group, resource, subresource }

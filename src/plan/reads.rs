@@ -34,7 +34,6 @@ pub struct RequiredReads {
 
 impl Check {
     /// Returns what must be read to evaluate the check. The StatefulSet itself is always read.
-    #[must_use]
     pub fn required_reads(&self) -> RequiredReads {
         let nothing = RequiredReads::default();
         match self {
@@ -91,7 +90,6 @@ impl Check {
 
 impl RequiredReads {
     /// Returns the union of both sets of resources.
-    #[must_use]
     pub fn and(self, other: Self) -> Self {
         Self {
             pods: self.pods || other.pods,
@@ -110,13 +108,11 @@ impl RequiredReads {
     }
 
     /// Whether reading these resources runs commands in the members.
-    #[must_use]
     pub fn runs_probes(self) -> bool {
         self.members || self.everything
     }
 
     /// Returns what must be read to evaluate all checks.
-    #[must_use]
     pub fn of(checks: &[Check]) -> Self {
         checks.iter().fold(Self::default(), |sum, check| sum.and(check.required_reads()))
     }

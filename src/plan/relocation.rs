@@ -19,11 +19,8 @@ pub const CURRENT_VOLUME: &str = "current-volume";
 #[serde(rename_all = "camelCase")]
 #[expect(clippy::struct_excessive_bools, reason = "independent fields of stored journals")]
 pub struct Relocation {
-    /// The member.
     pub member: PodName,
-    /// The source node.
     pub source: RelocationNode,
-    /// The target node.
     pub target: RelocationNode,
     /// The container in the StatefulSet's template whose settings the copy pods use.
     pub container: ContainerName,
@@ -55,7 +52,6 @@ pub struct Relocation {
 
 impl RunId {
     /// The key of the taints with which this run migrates a member.
-    #[must_use]
     pub fn relocation_taint(&self) -> String {
         format!("{RELOCATION_TAINT}{self}")
     }
@@ -65,7 +61,6 @@ impl RunId {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RelocationNode {
-    /// The node.
     pub node: ObjectRef,
     /// The value of its label `kubernetes.io/arch`: `amd64`.
     pub architecture: String,
@@ -104,19 +99,16 @@ pub struct NewVolume {
 
 impl RelocatedClaim {
     /// The size of the new volume, in bytes.
-    #[must_use]
     pub fn new_bytes(&self) -> u64 {
         self.new.as_ref().map_or(self.bytes, |new| new.bytes)
     }
 
     /// The reclaim policy of the new volume: `Retain` if the old volume or the new class has it.
-    #[must_use]
     pub fn new_policy(&self) -> &str {
         if self.new.as_ref().is_some_and(|new| new.is_retained) { "Retain" } else { &self.policy }
     }
 
     /// The name of the temporary PVC that provisions the new volume.
-    #[must_use]
     pub fn copy_claim_name(&self) -> String {
         copy_claim_name(&self.claim.name)
     }
@@ -124,25 +116,21 @@ impl RelocatedClaim {
 
 impl Relocation {
     /// Whether the new volumes are created on the node of the old ones.
-    #[must_use]
     pub fn is_in_place(&self) -> bool {
         self.source == self.target
     }
 
     /// The node on which the member must start; `None` if its new volumes may be usable on others.
-    #[must_use]
     pub fn required_node(&self) -> Option<NodeName> {
         (!self.gated).then(|| NodeName(self.target.node.name.clone()))
     }
 
     /// The name of the pod that reads the old volumes.
-    #[must_use]
     pub fn reader_pod(&self) -> String {
         format!("kubectl-stateful-{}-source", self.member)
     }
 
     /// The name of the pod that writes the new volumes.
-    #[must_use]
     pub fn writer_pod(&self) -> String {
         format!("kubectl-stateful-{}-target", self.member)
     }
@@ -190,8 +178,6 @@ pub enum Stage {
 }
 
 impl Stage {
-    /// The text shown in the plan.
-    #[must_use]
     pub fn description(self, relocation: &Relocation) -> String {
         let (member, source, target) = (&relocation.member, &relocation.source.node.name, &relocation.target.node.name);
         let names = relocation.claim_names();
@@ -246,7 +232,6 @@ impl Stage {
     }
 
     /// Whether it may be interrupted while it runs, and started again later: it only copies.
-    #[must_use]
     pub fn is_interruptible(self) -> bool {
         matches!(self, Self::Copy | Self::Finish)
     }

@@ -35,7 +35,6 @@ pub struct VolumeChange {
 
 impl VolumeChange {
     /// Whether a PVC or a template with this size and class needs no change.
-    #[must_use]
     pub fn is_met(&self, bytes: Option<u64>, class: Option<&String>) -> bool {
         self.bytes.is_none_or(|new| bytes == Some(new)) && self.class.as_ref().is_none_or(|new| class == Some(new))
     }
@@ -69,7 +68,6 @@ impl StorageChange {
     pub const RESTART_AFTER: Timeout = Timeout::seconds(180);
 
     /// Creates a change with the default options.
-    #[must_use]
     pub fn new(set: WorkloadName, volume: VolumeChange) -> Self {
         Self { set, volume, keeps_template: false, restart_after: Self::RESTART_AFTER, copy: CopyOptions::default() }
     }
@@ -154,7 +152,6 @@ impl fmt::Display for Resources {
 pub enum ResizeEffect {
     /// Sets the requested size of PVCs.
     Claims {
-        /// The PVCs.
         claims: Vec<ObjectRef>,
         /// The size, in bytes.
         bytes: u64,
@@ -163,16 +160,13 @@ pub enum ResizeEffect {
     Recreate(RecreateStage, Box<Recreation>),
     /// Resizes a container in place, and waits for the kubelet.
     Pod {
-        /// The member.
         member: PodName,
-        /// The container.
         container: ContainerName,
         /// The new values.
         to: Resources,
     },
     /// Changes the pod template of a held StatefulSet, and labels each pod with the new revision once it has these values.
     PodTemplate {
-        /// The container.
         container: ContainerName,
         /// The values that the template must have.
         from: Resources,

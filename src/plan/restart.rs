@@ -38,7 +38,6 @@ pub struct RollingRestart {
 /// The return of a StatefulSet to an earlier template.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Revert {
-    /// The StatefulSet.
     pub set: WorkloadName,
     /// The images of the containers in that template.
     pub images: Vec<String>,
@@ -50,7 +49,6 @@ pub struct Revert {
 
 impl RollingRestart {
     /// What remains after the first run. A later `resume` must not replace the template again.
-    #[must_use]
     pub fn remainder(&self) -> Self {
         Self { revert: self.revert.clone().map(|revert| Revert { from: None, ..revert }), ..self.clone() }
     }
@@ -76,13 +74,11 @@ pub enum RestartKind {
 
 impl RestartKind {
     /// Whether pods get another revision.
-    #[must_use]
     pub fn is_rollout(self) -> bool {
         matches!(self, Self::Rollout | Self::Canary)
     }
 
     /// The name of the operation.
-    #[must_use]
     pub fn noun(self) -> &'static str {
         match self {
             Self::Member | Self::Database => "restart",
@@ -113,7 +109,6 @@ pub enum PlannedState {
 pub enum RestartCheck {
     /// It is safe to replace this pod. Evaluates all safety checks again.
     Safe {
-        /// The pod.
         pod: ObjectRef,
         /// The state of its member that the plan expects.
         state: PlannedState,
@@ -128,14 +123,12 @@ pub enum RestartCheck {
     Rejoined(PodName),
     /// A StatefulSet has `OnDelete` with its own update strategy saved, or has that back.
     Held {
-        /// The StatefulSet.
         set: WorkloadRef,
         /// Whether it must be held.
         held: bool,
     },
     /// The template of a StatefulSet has this revision.
     Revision {
-        /// The StatefulSet.
         set: WorkloadRef,
         /// The name of the `ControllerRevision`.
         revision: String,

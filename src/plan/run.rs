@@ -14,11 +14,9 @@ pub const ROLES_KNOWN_FOR: SignedDuration = SignedDuration::from_mins(5);
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct JournalEntry {
-    /// The time.
     pub at: Timestamp,
     /// The user as the API server knows it, and the machine.
     pub author: String,
-    /// The event.
     pub event: JournalEvent,
 }
 
@@ -31,22 +29,11 @@ pub enum JournalEvent {
     /// The run was resumed.
     Resumed,
     /// The effect of a step is about to be sent. If no entry follows, it may or may not have been applied.
-    Began {
-        /// The step.
-        step: usize,
-    },
+    Began { step: usize },
     /// A step is done: its effect was applied, and its expected result holds.
-    Done {
-        /// The step.
-        step: usize,
-    },
+    Done { step: usize },
     /// A step failed.
-    Failed {
-        /// The step.
-        step: usize,
-        /// The reason.
-        why: String,
-    },
+    Failed { step: usize, why: String },
     /// The plan has achieved its goal, and the remaining steps wait for a node that is down.
     Pending {
         /// The first of these steps.
@@ -86,7 +73,6 @@ impl JournalEvent {
 /// A plan and its progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Run {
-    /// The plan.
     pub plan: Plan,
     /// The events, in order.
     pub entries: Vec<JournalEntry>,
@@ -109,12 +95,7 @@ pub enum RunStatus {
     /// It is running, or its process died.
     Open,
     /// It stopped at a step.
-    Stopped {
-        /// The step.
-        step: usize,
-        /// The reason.
-        why: String,
-    },
+    Stopped { step: usize, why: String },
     /// The plan has achieved its goal, and the remaining steps wait for a node that is down.
     Pending {
         /// The first of these steps.
@@ -170,7 +151,6 @@ impl Run {
     }
 
     /// Returns the progress of a step.
-    #[must_use]
     pub fn progress(&self, step: usize) -> Progress {
         let mut progress = Progress::Waiting;
         for entry in &self.entries {
@@ -193,7 +173,6 @@ impl Run {
     }
 
     /// Returns the state of the run.
-    #[must_use]
     pub fn status(&self) -> RunStatus {
         match self.entries.last().map(|entry| &entry.event) {
             Some(JournalEvent::Finished) => RunStatus::Finished,
@@ -212,13 +191,11 @@ impl Run {
     }
 
     /// Whether it can be resumed.
-    #[must_use]
     pub fn is_unfinished(&self) -> bool {
         self.unfinished_summary().is_some()
     }
 
     /// Describes its purpose and its state, if it can be resumed: "promote db-0 -> db-1 stopped at step 3 of 8: timed out".
-    #[must_use]
     pub fn unfinished_summary(&self) -> Option<String> {
         let (goal, steps) = (&self.plan.goal, self.plan.steps.len());
         match self.status() {
@@ -233,14 +210,12 @@ impl Run {
     }
 
     /// Whether it was undone or abandoned, or is an undo itself: nothing is left to revert.
-    #[must_use]
     pub fn is_closed(&self) -> bool {
         matches!(self.status(), RunStatus::Undone { .. } | RunStatus::Abandoned)
             || matches!(self.plan.goal, Goal::Undo { .. })
     }
 
     /// If the run has passed its point of no return, returns the reason why it cannot be undone.
-    #[must_use]
     pub fn irreversible_reason(&self) -> Option<&str> {
         self.plan.steps.iter().enumerate().find_map(|(at, step)| match &step.undo {
             Undo::PointOfNoReturn { why, .. } if self.progress(at) == Progress::Done => Some(why.as_str()),
@@ -255,7 +230,6 @@ impl Run {
     }
 
     /// If it has deleted the pod of a primary that would restart with stale data, returns that risk.
-    #[must_use]
     pub fn stale_primary_risk(&self) -> Option<&str> {
         self.plan.steps.iter().enumerate().find_map(|(at, step)| {
             let (Effect::DeletePod { .. }, Undo::Impossible { why }) = (&step.effect, &step.undo) else { return None };
@@ -264,7 +238,6 @@ impl Run {
     }
 
     /// If it has rebuilt a member that was not seen in sync, or might restart with another role, returns that member. Its old volume may be a primary.
-    #[must_use]
     pub fn rebuilt_with_unknown_role(&self) -> Option<&PodName> {
         let Goal::Migrate { pod, empty: true, .. } = &self.plan.goal else { return None };
         let (swap, relocation) = self.plan.stage(Stage::Swap)?;
@@ -281,7 +254,6 @@ impl Run {
     }
 
     /// The effects of `changes`, without those that the run itself has reverted, such as a fence and its removal.
-    #[must_use]
     pub fn lasting_effects(&self) -> Vec<&Effect> {
         let mut effects: Vec<&Effect> = Vec::new();
         for (index, step) in self.plan.steps.iter().enumerate() {
@@ -297,7 +269,6 @@ impl Run {
     }
 
     /// Whether it is a run of a rolling restart that has left nothing to revert. A new pod ends the drain of its member.
-    #[must_use]
     pub fn is_restart_without_leftovers(&self) -> bool {
         let Goal::Restart { pod } = &self.plan.goal else {
             return self.plan.goal == Goal::Resize(Resized::Volumes)
@@ -314,20 +285,17 @@ impl Run {
     }
 
     /// The step that promotes the candidate, if it is a switchover.
-    #[must_use]
     pub fn switchover_step(&self) -> Option<usize> {
         let promotion = self.plan.point_of_no_return().or(self.plan.write_pause.map(|pause| pause.last));
         promotion.filter(|_| matches!(self.plan.goal, Goal::Promote { from: Some(_), failover: false, .. }))
     }
 
     /// Whether it is a switchover whose candidate was not asked to take over yet.
-    #[must_use]
     pub fn is_before_switchover(&self) -> bool {
         self.switchover_step().is_some_and(|step| self.progress(step) == Progress::Waiting)
     }
 
     /// Whether it has paused writes a moment ago, and was neither resumed nor suspended since.
-    #[must_use]
     pub fn has_just_paused_writes(&self, now: Timestamp) -> bool {
         let Some(pause) = self.plan.write_pause else { return false };
         let first = JournalEvent::Began { step: pause.first };
@@ -337,7 +305,6 @@ impl Run {
     }
 
     /// Whether it is a failover that has not begun to stop the failed primary. It must not be resumed: the data loss may have grown.
-    #[must_use]
     pub fn is_before_fencing(&self) -> bool {
         let preparations = self.plan.steps.get(..self.plan.point_of_no_return().unwrap_or(0)).unwrap_or_default();
         let fencing = preparations
@@ -349,7 +316,6 @@ impl Run {
     }
 
     /// Whether the effect of its point of no return may have been sent.
-    #[must_use]
     pub fn has_started_point_of_no_return(&self) -> bool {
         self.plan.point_of_no_return().is_some_and(|step| self.progress(step) != Progress::Waiting)
     }
@@ -374,13 +340,11 @@ impl Run {
     }
 
     /// Counts the steps that are done.
-    #[must_use]
     pub fn steps_done(&self) -> usize {
         (0..self.plan.steps.len()).filter(|step| self.progress(*step) == Progress::Done).count()
     }
 
     /// Returns the first entry: who started the run, and when.
-    #[must_use]
     pub fn opened(&self) -> Option<&JournalEntry> {
         self.entries.first()
     }

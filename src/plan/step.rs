@@ -14,7 +14,6 @@ pub struct Step {
     pub when: When,
     /// The preconditions, checked immediately before the effect is sent.
     pub requires: Vec<Check>,
-    /// The effect.
     pub effect: Effect,
     /// How a later run finds out whether the effect was applied.
     pub applied_when: AppliedWhen,
@@ -29,14 +28,12 @@ pub struct Step {
 
 impl Step {
     /// Creates a step without checks, whose effect can be sent again.
-    #[must_use]
     pub fn idempotent(effect: Effect, undo: Undo, timeout: Timeout) -> Self {
         let (requires, ensures) = (Vec::new(), Vec::new());
         Self { when: When::Always, requires, effect, applied_when: AppliedWhen::Idempotent, ensures, undo, timeout }
     }
 
     /// Creates a step that is done when `done` holds. The same check tells a later run that the effect was applied.
-    #[must_use]
     pub fn observed(effect: Effect, done: Check, undo: Undo, timeout: Timeout) -> Self {
         Self {
             when: When::Always,
@@ -69,13 +66,11 @@ pub struct Timeout {
 
 impl Timeout {
     /// Creates a timeout.
-    #[must_use]
     pub const fn seconds(seconds: u64) -> Self {
         Self { seconds }
     }
 
     /// Returns the timeout.
-    #[must_use]
     pub fn duration(self) -> Duration {
         Duration::from_secs(self.seconds)
     }
@@ -88,15 +83,9 @@ pub enum Undo {
     /// By a step of its own.
     Reverse(Box<Reversal>),
     /// Nothing needs to be undone.
-    NotNeeded {
-        /// The reason.
-        why: String,
-    },
+    NotNeeded { why: String },
     /// It cannot be undone, but earlier steps can.
-    Impossible {
-        /// The reason.
-        why: String,
-    },
+    Impossible { why: String },
     /// Point of no return: once it is done, no step of the plan can be undone. Until then, `by` reverts a partial application.
     PointOfNoReturn {
         /// The step that reverts it.
@@ -110,7 +99,6 @@ pub enum Undo {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Reversal {
-    /// The effect.
     pub effect: Effect,
     /// How a later run finds out whether the effect was applied.
     pub applied_when: AppliedWhen,
@@ -120,13 +108,11 @@ pub struct Reversal {
 
 impl Undo {
     /// Creates an undo with a step of its own.
-    #[must_use]
     pub fn by(effect: Effect, applied_when: AppliedWhen, ensures: Vec<Check>) -> Self {
         Self::Reverse(Box::new(Reversal { effect, applied_when, ensures }))
     }
 
     /// Whether it is a point of no return, or cannot be undone itself.
-    #[must_use]
     pub fn is_final(&self) -> bool {
         matches!(self, Self::Impossible { .. } | Self::PointOfNoReturn { .. })
     }
@@ -134,7 +120,6 @@ impl Undo {
 
 impl Step {
     /// The step that reverts this one, without preconditions; `None` if there is none.
-    #[must_use]
     pub fn reversed(&self) -> Option<Self> {
         let (Undo::Reverse(reversal) | Undo::PointOfNoReturn { by: reversal, .. }) = &self.undo else { return None };
         let Reversal { effect, applied_when, ensures } = *reversal.clone();

@@ -55,7 +55,6 @@ impl Verdict {
     }
 
     /// Combines two verdicts: `Broken` takes precedence, then `NotYet`, then `Unknown`.
-    #[must_use]
     pub fn and(self, other: Self) -> Self {
         match (self, other) {
             (Self::Broken { why }, _) | (_, Self::Broken { why }) => Self::Broken { why },

@@ -6,7 +6,6 @@ use crate::model::PodName;
 use crate::plan::{Check, Effect, EngineCheck, Goal, NEW_VOLUME, Plan, Step};
 
 /// Returns the checks that must still hold before the step at `index`, in addition to its own `requires`.
-#[must_use]
 pub fn invariants(plan: &Plan, index: usize) -> Vec<Check> {
     let has_data = plan.steps.iter().flat_map(|step| &step.ensures).find_map(|check| source_has_data(plan, check));
     invariants_of_goal(plan, index).into_iter().chain(has_data.into_iter().flatten()).collect()
@@ -88,7 +87,6 @@ pub const UNKNOWN_ROLE: &str = "unknown-role";
 pub const ROLES_CONFIRMED: &str = "roles-confirmed";
 
 /// The additional invariants of the step at `index` once a person has had the time to promote a member, or to change the database.
-#[must_use]
 pub fn invariants_after_absence(plan: &Plan, index: usize) -> Vec<Check> {
     let mut checks = Vec::from_iter(roles_known(plan, index));
     if let (Goal::Promote { to, .. }, Some(pause)) = (&plan.goal, plan.write_pause)

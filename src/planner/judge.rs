@@ -1,7 +1,10 @@
 //! Evaluates the checks of a plan.
 
-use super::objections::{scale_down_objections, without_overridden};
-use super::{Situation, clients, failover, migrate, promote, resize, restart, scale_down, scale_up};
+use super::objections::without_overridden;
+use super::promote::{self, clients, failover};
+use super::scale::objections::scale_down_objections;
+use super::scale::{down, up};
+use super::{Situation, migrate, resize, restart};
 use crate::analyze::Criteria;
 use crate::model::{
     AddressList, Code, HELPER_LABEL, Known, Node, NodeName, Outcome, Phase, Pod, PodName, Probe, Resource, Snapshot,
@@ -11,14 +14,12 @@ use crate::plan::{
 };
 
 /// Finds the pod that a planned member has now; `None` if it does not exist, or has other volumes.
-#[must_use]
 pub fn current_pod<'s>(plan: &Plan, snapshot: &'s Snapshot, planned: &ObjectRef) -> Known<Option<&'s Pod>> {
     let situation = Situation::new(snapshot, &plan.workload.uid, None, &criteria(plan));
     situation.map_or(Known::Value(None), |situation| situation.member(plan, planned))
 }
 
 /// Returns the probe that measures the data loss of a failover again, and the pod to run it in.
-#[must_use]
 pub fn data_loss_probe(plan: &Plan, snapshot: &Snapshot) -> Option<(ObjectRef, Probe)> {
     let situation = situation_of(plan, snapshot)?;
     let (to, request) = promote::request_of(plan)?;
@@ -26,13 +27,11 @@ pub fn data_loss_probe(plan: &Plan, snapshot: &Snapshot) -> Option<(ObjectRef, P
 }
 
 /// Names a replica that accepts writes while `primary` is stopped or demoted.
-#[must_use]
 pub fn writable_replica(plan: &Plan, snapshot: &Snapshot, primary: &PodName) -> Option<String> {
     writable_replica_except(&situation_of(plan, snapshot)?, std::slice::from_ref(primary))
 }
 
 /// Names a member that may have been promoted while `primary` was stopped or demoted.
-#[must_use]
 pub fn possible_other_primary(plan: &Plan, snapshot: &Snapshot, primary: &PodName) -> Option<String> {
     possible_primary_except(&situation_of(plan, snapshot)?, std::slice::from_ref(primary))
 }
@@ -64,7 +63,6 @@ fn criteria(plan: &Plan) -> Criteria {
 }
 
 /// Evaluates checks against a snapshot.
-#[must_use]
 pub fn judge(checks: &[Check], plan: &Plan, snapshot: &Snapshot) -> Verdict {
     let Some(situation) = situation_of(plan, snapshot) else {
         return Verdict::broken(format!("statefulset/{} was deleted or recreated", plan.workload.name));
@@ -88,7 +86,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::Evicted { pod, node, stopped } => is_evicted(situation, pod, node, *stopped),
         Check::NewVolumesUnused(relocation) => migrate::are_new_volumes_unused(situation.snapshot, plan, relocation),
         Check::ClaimGone { claim } => is_claim_deleted(situation.snapshot, claim),
-        Check::ClaimsKept { claims } => scale_down::are_claims_kept(situation.snapshot, claims),
+        Check::ClaimsKept { claims } => down::are_claims_kept(situation.snapshot, claims),
         Check::NodeStable { node } => judge_objections(migrate::check_node_stable(situation, &node.uid).as_slice()),
         Check::VolumeGone { volume } => is_volume_deleted(situation.snapshot, volume),
         Check::OtherPrimary { pod } => has_other_primary(situation, pod),
@@ -96,9 +94,9 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::VolumeKept { volume } => is_volume_kept(situation.snapshot, volume),
         Check::SafeToRemove { pod } => is_safe_to_remove(situation, pod, plan),
         Check::SafeToAdd { pod, revision, deletes_pvcs } => {
-            judge_objections(&scale_up::recheck(situation, plan, (pod, revision, *deletes_pvcs)))
+            judge_objections(&up::recheck(situation, plan, (pod, revision, *deletes_pvcs)))
         }
-        Check::InSync { pod } => scale_up::is_in_sync(situation, pod),
+        Check::InSync { pod } => up::is_in_sync(situation, pod),
         Check::Selects { service, key, value } => clients::service_selects(situation, service, key, value),
         Check::NoClients { pod } => clients::has_no_clients(situation, pod),
         Check::NoWritesRouted { pod } => clients::no_writes_routed(situation, pod),
@@ -446,13 +444,13 @@ fn is_safe_to_remove(situation: &Situation<'_>, pod: &PodName, plan: &Plan) -> V
     let stops_all = matches!(plan.goal, Goal::ScaleDown { to: 0, .. }) && situation.remaining(0).next().is_none();
     let replicas = if stops_all { 0 } else { set.replicas.saturating_sub(1) };
     let mut objections = scale_down_objections(situation, replicas, allowed);
-    let removal = scale_down::removal(situation, pod, replicas, None);
+    let removal = down::removal(situation, pod, replicas, None);
     if removal.still_empty.is_some() && !expects_member(plan, pod) {
         return Verdict::broken(format!("{pod} has joined its cluster since the plan was made"));
     }
     objections.extend(without_overridden(removal.objections, allowed));
     if !plan.steps.iter().any(|step| matches!(step.effect, Effect::DeleteClaim { .. })) {
-        objections.extend(super::objections::check_data_kept(situation, replicas, allowed));
+        objections.extend(super::scale::objections::check_data_kept(situation, replicas, allowed));
     }
     judge_objections(&objections)
 }

@@ -16,21 +16,16 @@
 //! Run      -> undo         the plan that reverts a run
 //! ```
 
-mod clients;
-mod failover;
 mod gitops;
 mod helper;
 mod invariants;
 mod judge;
-mod members;
 mod migrate;
 mod objections;
-mod old_primary;
 mod promote;
 mod resize;
 mod restart;
-mod scale_down;
-mod scale_up;
+mod scale;
 mod scope;
 mod situation;
 mod undo;
@@ -45,8 +40,8 @@ pub use resize::{
     usage_probe,
 };
 pub use restart::{Action, Restart, outline, plan_action, select_pods};
-pub use scale_down::{ScaleDown, scale_down};
-pub use scale_up::{ScaleUp, scale_up};
+pub use scale::down::{ScaleDown, scale_down};
+pub use scale::up::{ScaleUp, scale_up};
 pub use scope::{OUT_OF_SCOPE, out_of_scope, scope_reads, validate};
 pub use situation::Situation;
 pub use undo::{lost_source, restored_primary, undo};

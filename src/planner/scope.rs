@@ -1,6 +1,6 @@
 //! Checks that a plan changes only its own StatefulSet. Other users may be able to write journals (docs/security.md).
 
-use super::old_primary::SAFE_RESTART_ANNOTATION;
+use super::promote::old_primary::SAFE_RESTART_ANNOTATION;
 use crate::analyze::{POD_NAME_LABEL, group_by_objects, is_primary_label, selects_labels};
 use crate::engine;
 use crate::model::{AddressList, Pod, PodName, Snapshot, Volume, Workload, helper_pod_name, is_name, parse_ordinal};

@@ -31,7 +31,6 @@ pub struct Situation<'a> {
 
 impl<'a> Situation<'a> {
     /// Analyzes one StatefulSet of a snapshot; `None` if it is not in the snapshot.
-    #[must_use]
     pub fn new(snapshot: &'a Snapshot, uid: &Uid, container: Option<&'a str>, criteria: &Criteria) -> Option<Self> {
         let workload = snapshot.workloads.iter().find(|workload| workload.meta.uid == *uid)?;
         let sets = snapshot.database_of(workload);
@@ -82,7 +81,6 @@ impl<'a> Situation<'a> {
     }
 
     /// `spec.replicas` of the StatefulSet.
-    #[must_use]
     pub fn replicas(&self) -> u32 {
         self.workload.replicas
     }
@@ -93,7 +91,6 @@ impl<'a> Situation<'a> {
     }
 
     /// The StatefulSet of a member.
-    #[must_use]
     pub fn set_of(&self, member: &str) -> &'a Workload {
         self.statefulsets().find(|set| set.ordinal_of(member).is_some()).unwrap_or(self.workload)
     }
@@ -111,7 +108,6 @@ impl<'a> Situation<'a> {
     }
 
     /// Whether a member is the primary.
-    #[must_use]
     pub fn is_primary(&self, pod: &PodName) -> bool {
         self.topology.primaries().any(|member| member.pod == *pod)
     }
@@ -122,13 +118,11 @@ impl<'a> Situation<'a> {
     }
 
     /// Whether there are several primaries, each for a shard, at least one of them with a replica.
-    #[must_use]
     pub fn is_sharded(&self) -> bool {
         self.report.rows.iter().any(|row| self.shard_primary_of(&row.pod).is_some())
     }
 
     /// Whether `pod` is the only primary, or the primary of a shard.
-    #[must_use]
     pub fn is_sole_primary(&self, pod: &PodName) -> bool {
         self.is_primary(pod) && (self.is_sharded() || self.topology.primaries().count() == 1)
     }
@@ -147,25 +141,21 @@ impl<'a> Situation<'a> {
     }
 
     /// The name with the namespace: `statefulset/db in shop`.
-    #[must_use]
     pub fn display(&self) -> String {
         format!("{} in {}", self.workload.display(), self.workload.meta.namespace)
     }
 
     /// The note of every plan that restarts a member.
-    #[must_use]
     pub fn restart_note(&self) -> Option<String> {
         self.engine.restart_note.map(str::to_owned)
     }
 
     /// The namespace of the database.
-    #[must_use]
     pub fn namespace(&self) -> &'a Namespace {
         &self.workload.meta.namespace
     }
 
     /// Whether all members are ready.
-    #[must_use]
     pub fn is_ready(&self) -> bool {
         self.report.head.ready >= self.report.head.replicas
     }
@@ -193,7 +183,6 @@ impl<'a> Situation<'a> {
     }
 
     /// Why the pod of a member is not ready: the first finding about it, or else its state.
-    #[must_use]
     pub fn problem_of(&self, member: &PodName) -> Option<String> {
         let subject = format!("pod/{member}");
         let finding = self.report.findings.iter().find(|finding| finding.subject == subject);
@@ -207,7 +196,6 @@ impl<'a> Situation<'a> {
     }
 
     /// The node of a member.
-    #[must_use]
     pub fn node_of(&self, member: &PodName) -> Option<&'a NodeName> {
         self.pod(member)?.node.as_ref()
     }
@@ -244,7 +232,6 @@ impl<'a> Situation<'a> {
     }
 
     /// The volumes that migrations of a member have retained.
-    #[must_use]
     pub fn retained_volumes(&self, member: &PodName) -> Vec<&'a Volume> {
         let namespace = &self.workload.meta.namespace;
         let label = retained_for(namespace, member);
@@ -302,7 +289,6 @@ impl<'a> Situation<'a> {
     }
 
     /// The container of the server in the pod template.
-    #[must_use]
     pub fn server_container(&self) -> Option<ContainerName> {
         let of_pod = self.snapshot.pods_of(&[self.workload]).first().and_then(|pod| self.container(pod));
         let first = || self.workload.template.containers.first().map(|container| container.name.clone());

@@ -15,7 +15,6 @@ use crate::plan::{
 const MIN_STEP_TIMEOUT: Timeout = Timeout::seconds(10 * 60);
 
 /// Plans the undo of a run. A step whose effect may have been sent counts as done: its undo checks whether there is anything to revert.
-#[must_use]
 pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     let mut steps = Vec::new();
     let mut notes = Vec::new();
@@ -104,7 +103,6 @@ fn sources_kept(run: &Run) -> Option<Check> {
 }
 
 /// Why an old volume of `member` that one of these runs has kept may have the only copy of the data.
-#[must_use]
 pub fn lost_source(runs: &[&Run], member: &PodName, snapshot: &Snapshot) -> Option<String> {
     let relocations = || runs.iter().filter_map(|run| Some((run, run.plan.stage(Stage::Swap)?)));
     let is_retained = |old: &RelocatedClaim| {
@@ -120,7 +118,7 @@ pub fn lost_source(runs: &[&Run], member: &PodName, snapshot: &Snapshot) -> Opti
         .map(|(_, (_, one))| one)
         .filter(|one| one.member == *member && one.claims.iter().any(is_retained));
     let sources: Vec<_> = own.flat_map(|one| &one.sources).filter(|one| !is_relocated(one)).cloned().collect();
-    match super::scale_down::are_claims_kept(snapshot, &sources) {
+    match super::scale::down::are_claims_kept(snapshot, &sources) {
         Verdict::Holds => None,
         Verdict::NotYet { why, .. } | Verdict::Unknown { why } | Verdict::Broken { why } => Some(why),
     }
@@ -185,7 +183,6 @@ fn roles_unchanged(run: &Run) -> Option<Check> {
 }
 
 /// The primary that a run has stopped or demoted, and that its undo makes writable again.
-#[must_use]
 pub fn restored_primary(run: &Run) -> Option<PodName> {
     let check = roles_unchanged(run)?;
     if let Check::NotReplaced { pod } = check {

@@ -32,7 +32,6 @@ pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan,
 }
 
 /// The reason against an operation that was never tested with an engine.
-#[must_use]
 pub fn unverified_objection(engine: &Engine) -> Objection {
     let measured = format!("this operation was never tested on a real cluster of {}", engine.title);
     Objection::new("unverified", ObjectionKind::Permanent, measured, "untested operations need --unverified")

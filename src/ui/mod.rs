@@ -46,7 +46,6 @@ pub struct Settings {
 
 /// Whether a text was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[must_use]
 pub enum Written {
     /// Completely.
     All,
@@ -70,7 +69,6 @@ pub struct Ui {
 
 impl Ui {
     /// Uses the streams and the environment of this process.
-    #[must_use]
     pub fn of_process(settings: Settings) -> Self {
         let (out, err) = (io::stdout(), io::stderr());
         let out_colour = settings.colour.decide(AutoStream::choice(&out));
@@ -89,7 +87,6 @@ impl Ui {
     }
 
     /// Writes into buffers, for tests. A screen with a width counts as a terminal.
-    #[must_use]
     pub fn into_buffers(
         out: impl Write + Send + 'static,
         err: impl Write + Send + 'static,
@@ -110,25 +107,21 @@ impl Ui {
     }
 
     /// Adds these flags to the commands in messages.
-    #[must_use]
     pub fn with_flags(self, flags: CommandFlags) -> Self {
         Self { flags, ..self }
     }
 
     /// The flags for suggested commands.
-    #[must_use]
     pub fn flags(&self) -> &CommandFlags {
         &self.flags
     }
 
     /// Standard output as it is now: the terminal may have been resized.
-    #[must_use]
     pub fn screen(&self) -> Screen {
         Screen { width: self.size.now().map(|(columns, _)| columns), colour: self.colour, unicode: self.unicode }
     }
 
     /// Standard error. Its stream removes colours where they are not supported.
-    #[must_use]
     pub fn stderr_screen(&self) -> Screen {
         let size = if self.err_is_terminal { Size::of_terminal() } else { Size::None };
         let width = self.size.now().or(size.now()).map(|(columns, _)| columns);
@@ -136,7 +129,6 @@ impl Ui {
     }
 
     /// Whether standard output is a terminal.
-    #[must_use]
     pub fn is_terminal(&self) -> bool {
         !matches!(self.size, Size::None)
     }
@@ -192,7 +184,6 @@ impl Ui {
     }
 
     /// Whether progress on standard error is visible to a person.
-    #[must_use]
     pub fn shows_progress(&self) -> bool {
         self.err_is_terminal && self.verbosity == Verbosity::Normal
     }
@@ -200,7 +191,6 @@ impl Ui {
     /// Shows a progress line until the result is dropped.
     ///
     /// Drop it before writing anything else.
-    #[must_use]
     pub fn progress(&self, message: &str) -> Progress {
         if self.err_is_terminal && self.verbosity == Verbosity::Normal {
             Progress::begin(&text::clean(message))
@@ -210,7 +200,6 @@ impl Ui {
     }
 
     /// Starts to show one screen after another (`--watch`).
-    #[must_use]
     pub fn redraw(&self) -> Redraw<'_> {
         Redraw::new(self)
     }

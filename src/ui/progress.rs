@@ -80,7 +80,6 @@ struct Shown {
 
 impl Progress {
     /// Shows nothing.
-    #[must_use]
     pub fn none() -> Self {
         Self::default()
     }

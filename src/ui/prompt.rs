@@ -55,7 +55,6 @@ impl Ui {
     }
 
     /// Whether there is a terminal for questions and their answers.
-    #[must_use]
     pub fn can_ask(&self) -> bool {
         self.err_is_terminal && io::stdin().is_terminal()
     }

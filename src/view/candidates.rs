@@ -9,7 +9,6 @@ use crate::plan::Objection;
 use crate::planner::Candidate;
 
 /// Writes the candidates and marks `chosen`.
-#[must_use]
 pub fn candidates(found: &[Candidate], chosen: Option<&str>, screen: &Screen) -> String {
     let column = |title, rank, cell: &dyn Fn(&Candidate) -> Cell| Column {
         title,

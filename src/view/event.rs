@@ -4,7 +4,6 @@ use crate::phrase;
 use crate::plan::{Event, Goal, Plan, When};
 
 /// Describes an event: `1/2 scale from 3 to 2 replicas, 12s of 6m: pod/db-2 is terminating`. Only steps that were shown are `numbered`.
-#[must_use]
 pub fn line(event: &Event, plan: &Plan, numbered: bool) -> String {
     let step = |at: usize| {
         let effect = plan.steps.get(at).map(|step| step.effect.to_string()).unwrap_or_default();
@@ -25,7 +24,6 @@ pub fn line(event: &Event, plan: &Plan, numbered: bool) -> String {
 }
 
 /// The message after the step of a failover with which writes resume. The remaining steps can take much longer.
-#[must_use]
 pub fn service_restored(step: usize, plan: &Plan, now: jiff::Timestamp) -> Option<String> {
     let Goal::Promote { from: Some(from), to, failover: true } = &plan.goal else { return None };
     let outage = plan.failed_at.map(|at| phrase::duration(now.duration_since(at).as_secs()));

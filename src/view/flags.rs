@@ -24,7 +24,6 @@ impl CommandFlags {
     }
 
     /// Adds them to a command of kubectl, or to each of several. Other text is returned unchanged, and so is the mere name of a subcommand: `kubectl apply`.
-    #[must_use]
     pub fn add_to_command(&self, command: &str) -> String {
         for operator in ["&&", "|"] {
             if let Some((first, rest)) = command.split_once(&format!(" {operator} kubectl ")) {
@@ -65,7 +64,6 @@ impl CommandFlags {
     }
 
     /// Adds them to the commands in backticks.
-    #[must_use]
     pub fn add_to_text(&self, text: &str) -> String {
         let parts: Vec<String> = text
             .split('`')

@@ -20,7 +20,6 @@ pub struct Line {
 }
 
 /// Writes the runs, the newest first.
-#[must_use]
 pub fn history(lines: &[Line], layout: Layout, screen: &Screen) -> String {
     let column = |title, rank, cell: &dyn Fn(&str, &Result<Run, Unreadable>) -> Cell| Column {
         title,

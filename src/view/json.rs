@@ -51,7 +51,6 @@ pub fn document(value: &impl Serialize) -> Result<String, Error> {
 }
 
 /// Escapes the characters that JSON allows in strings, but that could control a terminal or hide in it.
-#[must_use]
 pub fn escaped(json: &str) -> String {
     let mut out = String::with_capacity(json.len());
     for letter in json.chars() {
@@ -85,7 +84,6 @@ pub fn yaml_document(value: &impl Serialize) -> Result<String, Error> {
 }
 
 /// Writes the names as `kubectl get -o name` does, without namespaces.
-#[must_use]
 pub fn names(reports: &[Report]) -> String {
     let lines: Vec<_> =
         reports.iter().map(|report| format!("statefulset.apps/{}\n", text::clean(report.head.name.as_str()))).collect();

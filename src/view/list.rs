@@ -66,7 +66,6 @@ struct Findings {
 
 impl Line {
     /// Makes the line of a report.
-    #[must_use]
     pub fn of(report: &Report) -> Self {
         let head = &report.head;
         let claims: Vec<_> = report.rows.iter().flat_map(|row| &row.claims).collect();
@@ -142,7 +141,6 @@ fn findings(report: &Report) -> Findings {
 }
 
 /// Writes the lines and, on a terminal, a summary.
-#[must_use]
 pub fn render(lines: &[Line], namespaces: Namespaces, layout: Layout, screen: &Screen) -> String {
     let mut columns = columns(lines, namespaces);
     if !layout.no_headers {

@@ -21,7 +21,6 @@ pub enum Detail {
 }
 
 /// Writes a plan that has not been started.
-#[must_use]
 pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
     let mut out = String::new();
     Paragraph { prefix: "", prefix_style: PLAIN, body: &headline(plan), body_style: HEADLINE, indent: 2 }
@@ -62,7 +61,6 @@ fn downtime_markers(plan: &Plan) -> (String, String) {
 }
 
 /// Writes the differences between two plans, a line each.
-#[must_use]
 pub fn changes(before: &Plan, now: &Plan, screen: &Screen) -> String {
     let mut out = String::new();
     for difference in differences(before, now) {
@@ -84,7 +82,6 @@ pub fn changes(before: &Plan, now: &Plan, screen: &Screen) -> String {
 }
 
 /// Writes the state of every step of a run.
-#[must_use]
 pub fn run(run: &Run, screen: &Screen) -> String {
     let mut out = String::new();
     let stopped = match run.status() {
@@ -208,7 +205,6 @@ fn undo(undo: &Undo) -> String {
 }
 
 /// Writes the notes of a plan.
-#[must_use]
 pub fn notes(notes: &[String], screen: &Screen) -> String {
     let mut out = String::new();
     for note in notes {

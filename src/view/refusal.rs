@@ -6,7 +6,6 @@ use super::style::{DIM, PLAIN};
 use crate::planner::Refusal;
 
 /// Writes the reasons of a refusal, without the headline.
-#[must_use]
 pub fn refusal(refusal: &Refusal, screen: &Screen) -> String {
     let mut out = String::new();
     for objection in &refusal.objections {

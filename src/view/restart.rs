@@ -33,7 +33,6 @@ pub struct Action {
 
 impl Action {
     /// An action that its effects describe.
-    #[must_use]
     pub fn of(plan: Plan) -> Self {
         Self { description: effects(&plan), plan: Some(plan) }
     }
@@ -47,7 +46,6 @@ impl Outline {
 }
 
 /// Writes the actions of a rolling restart; with details, each with its plan.
-#[must_use]
 pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
     let mut out = String::new();
     let write = |out: &mut String, prefix: &str, body: &str, body_style| {
@@ -79,7 +77,6 @@ fn particulars(plan: &Plan) -> Vec<String> {
 }
 
 /// The result of a finished run: `db-2 restarted in 14s, ready and in sync`.
-#[must_use]
 pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
     let plan = &run.plan;
     match &plan.goal {
@@ -125,7 +122,6 @@ fn has_deleted_pod(run: &Run) -> bool {
 }
 
 /// The steps of a short plan in one sentence.
-#[must_use]
 pub fn effects(plan: &Plan) -> String {
     // The other steps of a recreation only change temporary settings.
     let shown = plan.steps.iter().filter(|step| !plan.is_recreation() || step.undo.is_final());

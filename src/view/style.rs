@@ -7,7 +7,6 @@ use anstyle::{Ansi256Color, AnsiColor, Style};
 
 /// Normal text.
 pub(super) const PLAIN: Style = Style::new();
-/// The headline.
 pub(super) const HEADLINE: Style = Style::new().bold();
 /// Commands and hints: blue.
 pub(crate) const COMMAND: Style = Ansi256Color(32).on_default();

@@ -9,7 +9,6 @@ use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 ///
 /// Line breaks and tabs become one space. Control characters, bidirectional overrides and zero-width characters are
 /// escaped: `\u{1b}`.
-#[must_use]
 pub fn clean(text: &str) -> Cow<'_, str> {
     if !text.chars().any(|c| is_break(c) || is_unsafe_char(c)) {
         return Cow::Borrowed(text);
@@ -44,13 +43,11 @@ pub(super) fn is_unsafe_char(c: char) -> bool {
 }
 
 /// The number of columns of a cleaned string.
-#[must_use]
 pub fn width(text: &str) -> usize {
     text.width()
 }
 
 /// Cuts a cleaned string to `columns`, with an ellipsis.
-#[must_use]
 pub fn cut(text: &str, columns: usize, unicode: bool) -> Cow<'_, str> {
     if width(text) <= columns {
         return Cow::Borrowed(text);
@@ -76,7 +73,6 @@ pub(super) fn cut_after(name: &str, start: usize, columns: usize, unicode: bool)
 ///
 /// Words and commands in backticks are never broken, even if they are longer than a line, so that they can be copied.
 /// Languages without spaces are broken between wide characters.
-#[must_use]
 pub fn wrap(text: &str, first: usize, rest: usize) -> Vec<String> {
     let (mut lines, mut line, mut used) = (Vec::new(), String::new(), 0);
     for word in words(text) {

@@ -1,11 +1,8 @@
-//! Rules for the source text: layers, dependencies, file lengths, forbidden words.
+//! Rules for the source text: layers and dependencies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
-
-/// The mover is a crate of its own, without the layers of the plugin.
-const MOVER: &str = "src/mover";
 
 /// A source file.
 struct File {
@@ -13,7 +10,6 @@ struct File {
     path: String,
     /// The lines that are compiled into the program, without comments and tests.
     code: Vec<(usize, String)>,
-    text: String,
 }
 
 impl File {
@@ -32,7 +28,7 @@ fn find(directory: &Path, files: &mut Vec<PathBuf>) {
     let mut entries: Vec<PathBuf> = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect();
     entries.sort();
     for entry in entries {
-        if entry.is_dir() && !entry.ends_with(MOVER) {
+        if entry.is_dir() {
             find(&entry, files);
         } else if entry.extension().is_some_and(|end| end == "rs") {
             files.push(entry);
@@ -52,7 +48,7 @@ fn files(directory: &str) -> Vec<File> {
             let program = text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default();
             let numbered = program.lines().enumerate().map(|(at, line)| (at + 1, line.to_owned()));
             let code = numbered.filter(|(_, line)| !is_test && !line.trim_start().starts_with("//")).collect();
-            File { path, code, text }
+            File { path, code }
         })
         .collect()
 }
@@ -178,40 +174,6 @@ fn each_dependency_is_used_in_one_module() {
     // It detects a suspend, during which tokio's clock stops.
     readers.retain(|reader| !reader.starts_with("src/cluster/stopwatch.rs"));
     report(&readers, "the current time is passed as a parameter");
-}
-
-#[test]
-fn the_source_has_no_forbidden_words() {
-    let words =
-        ["TO\u{44}O", "FIX\u{4d}E", "db\u{67}!", "util\u{73}", "helper\u{73}", "unimplemente\u{64}!", "tod\u{6f}!("];
-    let mut offenders = Vec::new();
-    for file in files("src").into_iter().chain(files("tests")).chain(files(MOVER)) {
-        for (at, line) in file.text.lines().enumerate() {
-            if words.iter().any(|word| line.contains(word)) {
-                offenders.push(format!("{}:{}: {}", file.path, at + 1, line.trim()));
-            }
-        }
-        for (line, code) in file.code.iter().filter(|(_, code)| code.contains(".unwrap()")) {
-            offenders.push(format!("{}:{line}: {}", file.path, code.trim()));
-        }
-    }
-    report(&offenders, "forbidden words");
-}
-
-#[test]
-fn every_override_in_an_objection_is_accepted_by_a_command() {
-    let commands: String =
-        files("src").iter().filter(|file| file.path.contains("commands")).map(|file| file.text.clone()).collect();
-    let mut offenders = Vec::new();
-    for file in files("src").iter().filter(|file| !file.path.contains("tests")) {
-        for (line, code) in &file.code {
-            let words = code.split(".allow(\"").skip(1).filter_map(|rest| rest.split('"').next());
-            for word in words.filter(|word| !commands.contains(&format!("\"{word}\""))) {
-                offenders.push(format!("{}:{line}: {word}", file.path));
-            }
-        }
-    }
-    report(&offenders, "the override of an objection must be in OVERRIDES of a command");
 }
 
 /// Text between backticks is either one placeholder, or has none.

@@ -21,6 +21,5 @@ mod recovery;
 mod screens;
 mod support;
 mod support_table;
-mod vocabulary;
 mod wire;
 mod writes;

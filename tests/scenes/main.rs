@@ -36,7 +36,7 @@ mod postgres;
 #[path = "../it/support/program.rs"]
 mod program;
 #[expect(dead_code, reason = "the tests of the mover need more of it")]
-#[path = "../../src/mover/tests/mover/support/random.rs"]
+#[path = "../../mover/tests/mover/support/random.rs"]
 mod random;
 #[path = "../live/support/read_set.rs"]
 mod read_set;

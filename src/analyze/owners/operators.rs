@@ -127,7 +127,6 @@ pub const PODS_ONLY_OPERATORS: [(&str, &str, &str); 2] = [
 ];
 
 /// The clusters among these pods that run without a StatefulSet, each with the command to use. `name` selects one.
-#[must_use]
 pub fn pods_only_operator_hints(pods: &[Pod], name: Option<&str>) -> Vec<String> {
     let mut hints = BTreeSet::new();
     for (title, label, command) in PODS_ONLY_OPERATORS {

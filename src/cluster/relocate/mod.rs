@@ -26,7 +26,6 @@ use crate::plan::{Plan, Relocation, RunId, Stage, WorkloadRef};
 /// A migration and the run that it belongs to.
 #[derive(Clone, Copy)]
 pub(crate) struct RelocationContext<'a> {
-    /// The StatefulSet.
     pub(crate) workload: &'a WorkloadRef,
     /// The run that has created the temporary objects.
     pub(crate) run: &'a RunId,

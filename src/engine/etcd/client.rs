@@ -86,7 +86,6 @@ operations! {
 
 /// Returns the query that must precede an operation on a learner. Its ID does not exist when the plan is made, so the plan has its
 /// address, and the image may have no shell to look it up.
-#[must_use]
 pub fn member_id_query(operation: &Operation) -> Option<Operation> {
     let client = operation.arguments.first()?;
     [PROMOTE_LEARNER.name, REMOVE_LEARNER.name].contains(&operation.name.as_str()).then(|| LIST_MEMBERS.with(&[client]))

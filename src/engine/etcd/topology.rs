@@ -18,7 +18,6 @@ const ROLE_NAMES: RoleNames =
 pub(super) struct ProbedPod<'a> {
     pub(super) pod: &'a Pod,
     pub(super) status: Result<Status, String>,
-    /// The member list.
     members: Result<Vec<ListedMember>, String>,
 }
 

@@ -7,7 +7,6 @@ use crate::model::{Known, Pod};
 
 /// A pod with its server.
 pub(super) struct ProbedPod<'a> {
-    /// The pod.
     pub(super) pod: &'a Pod,
     /// The server, or the reason why its state is unknown.
     pub(super) server: Result<Server, String>,

@@ -39,7 +39,6 @@ pub(super) struct Server {
     home: Option<String>,
 }
 
-/// A registered replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RegisteredReplica {
     /// Its `server_id`.

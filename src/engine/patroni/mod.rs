@@ -203,7 +203,6 @@ fn no_leader(
     Some(if lag > 0 { finding(&best).why(why) } else { finding(&best) })
 }
 
-/// A scheduled switchover.
 fn scheduled_switchover(workload: &Workload, cluster: Option<&ClusterView>) -> Option<Finding> {
     let plan = cluster?.scheduled_switchover.as_ref()?;
     let text_or = |text: &Option<String>, missing: &str| text.as_deref().map_or_else(|| missing.to_owned(), one_line);

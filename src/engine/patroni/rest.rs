@@ -85,7 +85,6 @@ pub(super) struct ClusterMember {
     pub(super) tags: BTreeMap<String, Value>,
 }
 
-/// A scheduled switchover.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub(super) struct ScheduledSwitchover {
     /// The time, as Patroni formats it.

@@ -66,7 +66,6 @@ pub(in crate::engine) struct Server {
     pub(super) settings: Settings,
     /// Prepared transactions.
     pub(super) prepared: Option<Prepared>,
-    /// The archiver.
     pub(super) archiver: Option<Archiver>,
     /// The last checkpoint; on a standby, the last restartpoint.
     pub(super) checkpoint: Option<Checkpoint>,
@@ -139,7 +138,6 @@ pub(super) struct Settings {
     pub(super) archive_mode: Option<String>,
     /// A standby's default `application_name`.
     pub(super) cluster_name: Option<String>,
-    /// The data directory.
     pub(super) data_directory: Option<String>,
     /// `on` makes new transactions read-only by default.
     pub(super) default_transaction_read_only: Option<String>,

@@ -15,7 +15,6 @@ const DEFAULT_APPLICATION_NAME: &str = "walreceiver";
 
 /// A pod and the state of its server.
 pub(in crate::engine) struct ProbedPod<'a> {
-    /// The pod.
     pub(in crate::engine) pod: &'a Pod,
     /// The member's name in the cluster manager, if there is one.
     pub(in crate::engine) alias: Option<String>,

@@ -23,7 +23,6 @@ pub(super) struct ListedNode {
     pub(super) id: String,
     /// Its host, usually an IP address.
     pub(super) host: String,
-    /// Its port.
     pub(super) port: String,
     /// Node ID of its master; `None` for a master.
     pub(super) master: Option<String>,

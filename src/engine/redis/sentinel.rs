@@ -32,7 +32,6 @@ pub(super) struct MonitoredMaster {
 pub(super) struct Address {
     /// An IP address or host name.
     pub(super) host: String,
-    /// The port.
     pub(super) port: String,
     /// The `replica-priority` of a replica. Sentinels prefer the lowest one; 0 means never.
     pub(super) priority: Option<u32>,

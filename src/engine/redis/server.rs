@@ -79,7 +79,6 @@ pub(super) struct Version {
 pub(super) struct Upstream {
     /// The configured host.
     pub(super) host: String,
-    /// The port.
     pub(super) port: String,
     /// Whether the replication link is up.
     pub(super) is_up: bool,
@@ -96,7 +95,6 @@ pub(super) struct Upstream {
 pub(super) struct ConnectedReplica {
     /// The address that it connects from or announces.
     pub(super) host: String,
-    /// Its port.
     pub(super) port: String,
     /// `wait_bgsave`, `send_bulk` or `online`.
     pub(super) state: String,

@@ -10,7 +10,6 @@ use crate::phrase::{count, few};
 
 /// A pod with its server and its sentinel.
 pub(super) struct ProbedPod<'a> {
-    /// The pod.
     pub(super) pod: &'a Pod,
     /// The server, or the reason why its state is unknown.
     pub(super) server: Result<Server, String>,

@@ -15,9 +15,8 @@ use crate::analyze::tests::build::{TestCluster, labels, mk_claim, mk_endpoint, m
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, analyze};
 use crate::model::Snapshot;
 use crate::plan::{Plan, RunId};
-use crate::planner::{
-    ALLOWED, AcceptedLoss, Promote, Refusal, ScaleDown, Situation, candidates, judge, promote, scale_down,
-};
+use crate::planner::scale_down;
+use crate::planner::{ALLOWED, AcceptedLoss, Promote, Refusal, ScaleDown, Situation, candidates, judge, promote};
 use crate::view::list::{Line, Namespaces};
 use crate::view::{self, Layout, Screen, Width, json, text};
 

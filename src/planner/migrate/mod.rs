@@ -9,10 +9,8 @@ mod maintenance;
 mod objections;
 mod out_of_service;
 mod reattach;
-mod reattached;
 mod rebuild;
 mod recovery;
-mod started;
 mod strategy;
 mod target;
 #[cfg(test)]
@@ -29,17 +27,16 @@ use crate::plan::{
     AppliedWhen, Check, Confirmation, CopyOptions, Effect, Goal, ObjectRef, Plan, RunId, Step, Timeout, Undo,
     VolumeChange, When, WritePause,
 };
-
 pub(super) use finish::check_node_stable;
 pub use finish::finish;
 use maintenance::{MaintenanceSteps, all_healthy};
 use objections::MoveKind;
 pub(super) use objections::recheck;
-pub(super) use reattached::is_reattached;
+pub(super) use reattach::is_reattached;
 pub(super) use rebuild::check_other_copies;
 pub(super) use recovery::are_new_volumes_unused;
 pub use recovery::migration_state;
-pub(super) use started::{is_scheduled_on, runs_on};
+pub(super) use recovery::{is_scheduled_on, runs_on};
 pub use strategy::Strategy;
 pub(super) use unreachable::is_unreachable;
 use volumes::{MemberVolume, MemberVolumes};

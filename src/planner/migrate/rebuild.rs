@@ -12,9 +12,10 @@ use crate::plan::{
     Check, Effect, HelperPod, Objection, ObjectionKind, Relocation, RestartCheck, Stage, Step, Timeout, Undo, Verdict,
     WritePause,
 };
-use crate::planner::Situation;
 use crate::planner::objections::node_off_confirmation;
-use crate::planner::{clients, helper, members, promote::member_server};
+use crate::planner::promote::{clients, member_server};
+use crate::planner::scale::objections;
+use crate::planner::{Situation, helper};
 
 /// Timeout for the pod garbage collector to delete the pods of a node with the out-of-service taint, in seconds.
 const POD_GC_SECONDS: u64 = 120;
@@ -115,7 +116,7 @@ fn check_own_data(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Opti
         .or_else(|| {
             topology.has_several_clusters().then(|| "the members have the data of different clusters".to_owned())
         })
-        .or_else(|| older.map(|one| members::older_claim(&one.claim.name())))
+        .or_else(|| older.map(|one| objections::older_claim(&one.claim.name())))
         .or_else(|| {
             is_alone.then(|| "no member replicates from the primary, which may have started empty".to_owned())
         })?;

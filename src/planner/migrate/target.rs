@@ -1,7 +1,6 @@
 //! The target node of a migration, and whether the member can leave its node.
 
 use super::{Destination, MemberVolumes, fit};
-
 use crate::model::{Node, NodeName, RELOCATION_TAINT};
 use crate::phrase::{agree, kubectl, list};
 use crate::plan::{Objection, ObjectionKind};

@@ -4,15 +4,15 @@
 
 use jiff::Timestamp;
 
-use super::{Promote, check_roles_known, common_objections, member_server, unexpected_primary};
+use super::clients::repair_routing;
+use super::{Promote, check_roles_known, common_objections, failover, member_server, unexpected_primary};
 use crate::engine::{FailedPrimary, MemberServer, Promotion, RepairRequest};
 use crate::model::PodName;
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, Objection, ObjectionKind, Plan, Run, RunId, Step, Timeout, Undo, When,
 };
-use crate::planner::clients::repair_routing;
 use crate::planner::objections::without_overridden;
-use crate::planner::{Refusal, Situation, failover};
+use crate::planner::{Refusal, Situation};
 
 /// Plans a repair with `to` as the primary. It is promoted if no member is the primary. `abandoned` is a promotion that may have
 /// left temporary settings. `None` if only another member is the primary, or if nothing needs a repair.

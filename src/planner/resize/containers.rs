@@ -30,7 +30,6 @@ const FIXED_SETTINGS: &[(&[&str], &str, &str)] = &[
 /// A request for other CPU and memory.
 #[derive(Clone, Debug)]
 pub struct ContainerResize {
-    /// The container.
     pub container: ContainerName,
     /// The new requests, and the limits that the user has given.
     pub to: Resources,

@@ -97,7 +97,6 @@ pub(super) fn check_claim(situation: &Situation<'_>, storage: &StorageChange, cl
 }
 
 /// Refuses if a quota allows the change of some PVCs, but not of all.
-#[must_use]
 pub fn check_quotas(
     situation: &Situation<'_>,
     kind: RestartKind,

@@ -25,7 +25,6 @@ fn reported_bytes(situation: &Situation<'_>, relocated: &RelocatedClaim) -> Opti
 }
 
 /// The command that measures the data in the member's pod, if the kubelet does not.
-#[must_use]
 pub fn usage_probe(situation: &Situation<'_>, relocation: &Relocation, relocated: &RelocatedClaim) -> Option<Probe> {
     relocated.new.as_ref().filter(|_| reported_bytes(situation, relocated).is_none())?;
     let container = situation.workload.template.containers.iter().find(|one| one.name == relocation.container)?;
@@ -45,7 +44,6 @@ fn measured_bytes(answer: &Answer) -> Option<u64> {
 }
 
 /// Refuses a new volume that is too small for the data. `answer` is that of [`usage_probe`].
-#[must_use]
 pub fn check_fit(situation: &Situation<'_>, relocated: &RelocatedClaim, answer: Option<&Answer>) -> Option<Objection> {
     let (name, size) = (&relocated.claim.name, relocated.new.as_ref()?.bytes);
     let percent = if size < relocated.bytes { MAX_PERCENT } else { 100 };

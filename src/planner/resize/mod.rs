@@ -201,7 +201,6 @@ pub fn plan_recreation(
 }
 
 /// What the user must know or do after a change of the volumes.
-#[must_use]
 pub fn storage_notes(situation: &Situation<'_>, kind: RestartKind, storage: &StorageChange) -> Vec<String> {
     let (set, volume) = (situation.workload, &storage.volume);
     let is_skipped = |claim: &&Claim| {

@@ -11,9 +11,10 @@ use crate::plan::{
     AppliedWhen, Check, Effect, Goal, ObjectRef, Plan, PlannedState, RestartCheck, RunId, Step, Timeout, Undo, Verdict,
     When,
 };
+use crate::planner::Situation;
 use crate::planner::judge::{deletion_progress, judge_deleted};
 use crate::planner::promote::member_server;
-use crate::planner::{Situation, scale_up};
+use crate::planner::scale::up;
 
 /// The timeout for a new pod to become ready and catch up, in seconds.
 const START_SECONDS: u64 = 600;
@@ -191,8 +192,8 @@ pub(in crate::planner) fn has_rejoined(situation: &Situation<'_>, pod: &PodName)
         (Some(Role::Detached), Some(_)) if member.is_some_and(|member| member.stores_data == Known::Value(false)) => {
             has_all_copies(situation, pod)
         }
-        (Some(Role::Peer), _) => scale_up::is_in_sync(situation, pod).and(has_all_copies(situation, pod)),
-        _ => scale_up::is_in_sync(situation, pod),
+        (Some(Role::Peer), _) => up::is_in_sync(situation, pod).and(has_all_copies(situation, pod)),
+        _ => up::is_in_sync(situation, pod),
     }
 }
 

@@ -38,7 +38,6 @@ pub enum Action {
     Hold,
     /// Replace the pod of a member.
     Restart {
-        /// The member.
         pod: PodName,
         /// Whether it is still the primary then.
         as_primary: bool,
@@ -60,7 +59,6 @@ pub enum Action {
 
 impl Action {
     /// Whether the confirmation of `shown` covers this action. The best candidate of a switchover may have changed.
-    #[must_use]
     pub fn is_covered_by(&self, shown: &Self) -> bool {
         match (self, shown) {
             (Self::Switchover { from, .. }, Self::Switchover { from: shown, .. }) => from == shown,
@@ -89,7 +87,6 @@ impl std::fmt::Display for Action {
 
 impl Restart {
     /// The request for the switchover from a primary.
-    #[must_use]
     pub fn switchover(&self, from: &PodName) -> Promote {
         let (allowed, step_timeout) = (self.allowed.clone(), self.rolling.step_timeout);
         let replaces_pod = self.rolling.kind != RestartKind::Migration;
@@ -97,7 +94,6 @@ impl Restart {
     }
 
     /// Why a primary is restarted in place, without a switchover.
-    #[must_use]
     pub fn keeps_primary(&self, situation: &Situation<'_>, primary: &PodName) -> Option<String> {
         why_primary_stays(situation, primary, &self.allowed)
     }
@@ -135,7 +131,6 @@ impl Restart {
 }
 
 /// Selects the pods of a rolling restart. `member` limits a restart to one; `revert` has the revision that a StatefulSet returns to.
-#[must_use]
 pub fn select_pods(
     situation: &Situation<'_>,
     kind: RestartKind,
@@ -256,7 +251,6 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Actio
 }
 
 /// Plans an action of [`outline`]; `None` for a switchover and a recreation, which need more than a snapshot.
-#[must_use]
 pub fn plan_action(
     situation: &Situation<'_>,
     restart: &Restart,

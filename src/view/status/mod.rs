@@ -13,7 +13,6 @@ use crate::model::Severity;
 use notes::Notes;
 
 /// Writes the screen of one database, from the reports of its StatefulSets.
-#[must_use]
 pub fn render(sets: &[Report], layout: Layout, screen: &Screen) -> String {
     let report = &*Report::of_database(sets);
     let mut out = String::new();

@@ -47,7 +47,6 @@ impl KeyPair {
 
 impl PrivateKey {
     /// Returns the PKCS #8 document.
-    #[must_use]
     pub fn pkcs8(&self) -> &[u8] {
         &self.0
     }
@@ -66,7 +65,6 @@ impl fmt::Debug for PrivateKey {
 
 impl PublicKey {
     /// Returns the key as a `SubjectPublicKeyInfo`, the form in which TLS carries raw public keys (RFC 7250).
-    #[must_use]
     pub fn spki(&self) -> Vec<u8> {
         [SPKI_HEAD.as_slice(), &self.0].concat()
     }

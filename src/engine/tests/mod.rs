@@ -73,7 +73,6 @@ pub(super) fn blockers_of(topology: &Topology, pod: &str) -> Vec<String> {
     describe.collect()
 }
 
-/// The findings.
 pub(super) fn findings_of(topology: &Topology) -> Vec<(Severity, Code, &str)> {
     topology.findings.iter().map(|finding| (finding.severity, finding.code, finding.message.as_str())).collect()
 }

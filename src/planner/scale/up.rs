@@ -2,9 +2,8 @@
 
 use jiff::Timestamp;
 
-use super::objections::{scale_down_objections, without_overridden};
-use super::scale_down::{claim_deletion_note, delete_claim_step, remaining_claims_kept};
-use super::{Refusal, Situation, clients, gitops, promote};
+use super::down::{claim_deletion_note, delete_claim_step, remaining_claims_kept};
+use super::objections::scale_down_objections;
 use crate::analyze::report::{OrphanedClaim, Rollout};
 use crate::analyze::{is_primary_label, is_replica_label};
 use crate::engine::{self, Addition, AdditionRequest, OldVolume, SELF_JOIN};
@@ -14,6 +13,9 @@ use crate::plan::{
     AppliedWhen, Check, Effect, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, Undo, Verdict,
     When,
 };
+use crate::planner::objections::without_overridden;
+use crate::planner::promote::{self, clients};
+use crate::planner::{Refusal, Situation, gitops};
 
 /// Timeout for a new member to start and to receive its data.
 const JOIN_TIMEOUT: Timeout = Timeout::seconds(60 * 60);
@@ -201,7 +203,7 @@ fn check_orphaned(
     if !member.reuses_volume {
         let older = orphaned.iter().find(|one| situation.predates_members(&one.claim.name)).map(|one| {
             let rule = format!("the PVCs of {pod} are deleted only if the other members have all data");
-            Objection::new("lastCopy", ObjectionKind::Unknown, super::members::older_claim(&one.claim.name), rule)
+            Objection::new("lastCopy", ObjectionKind::Unknown, super::objections::older_claim(&one.claim.name), rule)
                 .allow("diverged")
         });
         return check_deletion(situation, pod).filter(|_| !orphaned.is_empty()).or(older);
@@ -256,7 +258,7 @@ fn check_deletion(situation: &Situation<'_>, pod: &PodName) -> Option<Objection>
 }
 
 /// Runs the safety checks of an addition again.
-pub(super) fn recheck(
+pub(in crate::planner) fn recheck(
     situation: &Situation<'_>,
     plan: &Plan,
     (pod, revision, deletes_pvcs): (&PodName, &str, bool),
@@ -271,7 +273,7 @@ pub(super) fn recheck(
 }
 
 /// Judges [`Check::InSync`].
-pub(super) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
+pub(in crate::planner) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     let topology = &situation.topology;
     let Some(member) = topology.member(pod) else { return Verdict::not_yet(format!("pod {pod} not found")) };
     let differs =

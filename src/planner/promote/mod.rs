@@ -1,28 +1,26 @@
 //! Plans a promotion, and lists the members that can be promoted.
 
-mod assemble;
-mod candidate;
+pub(super) mod clients;
+pub(super) mod failover;
+pub(super) mod old_primary;
 mod repair;
 mod role_reset;
 
 use jiff::Timestamp;
 
-use self::assemble::assemble_plan;
-use self::candidate::candidate_objections;
 pub use self::repair::repair;
 pub(super) use self::role_reset::{declare_hint, start_script};
-use super::clients::{ClientRouting, check_route, plan_failover_routing, plan_routing};
-use super::failover;
 use super::objections::without_overridden;
-use super::old_primary::{is_safe_restart_recorded, next_restart_backoff, replace_pod};
 use super::{Refusal, Situation};
-use crate::analyze::report::{Rollout, Row};
+use crate::analyze::report::{PodState, Rollout, Row};
 use crate::engine::{
-    FailedPrimary, MemberServer, OTHER_MANAGER, OldPrimary, Promotion, PromotionRequest, SwitchoverPath,
+    FailedPrimary, MemberServer, OTHER_MANAGER, OldPrimary, Promotion, PromotionRequest, Redirect, SwitchoverPath,
 };
-use crate::model::{Known, Pod, PodName, Probe, Resource, Role, SyncState, Workload};
-use crate::phrase::{kubectl, list};
-use crate::plan::{Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Timeout};
+use crate::model::{Code, Known, Pod, PodName, Probe, Resource, Role, Severity, SyncState, Workload};
+use crate::phrase::{bytes, kubectl, list};
+use crate::plan::{Check, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, WritePause};
+use clients::{ClientRouting, check_route, plan_failover_routing, plan_routing, sessions_note};
+use old_primary::{is_safe_restart_recorded, next_restart_backoff, record_safe_restart, replace_pod};
 
 /// A request for a promotion.
 #[derive(Clone, Debug, Default)]
@@ -67,7 +65,6 @@ pub struct Candidate {
 
 impl Candidate {
     /// Whether it can be promoted.
-    #[must_use]
     pub fn is_eligible(&self) -> bool {
         self.objections.is_empty()
     }
@@ -81,7 +78,6 @@ impl Candidate {
 }
 
 /// The StatefulSet that a promotion changes most, and that gets its journal: that of the old primary, or of a member that is still fenced.
-#[must_use]
 pub fn promoted_set<'a>(situation: &Situation<'a>, request: &Promote) -> &'a Workload {
     let member = match request.failover {
         Some(_) => failover::find_failed_primary(situation, request).ok().map(|failed| failed.pod),
@@ -161,7 +157,6 @@ pub fn promote(
 }
 
 /// Returns the probe that measures the unreplicated data of the old primary, and the pod to run it in.
-#[must_use]
 pub fn measure_data_loss(situation: &Situation<'_>, to: &PodName, request: &Promote) -> Option<(ObjectRef, Probe)> {
     let engine_request = promotion_request(situation, to, request).ok()?;
     let (OldPrimary::Healthy(server) | OldPrimary::Failed(FailedPrimary { server: Some(server), .. })) =
@@ -512,4 +507,165 @@ fn refusal(situation: &Situation<'_>, to: Option<&PodName>, request: &Promote, o
         operation: format!("{} in {}, {operation_name}{to}", set.database_display(), set.meta.namespace),
         objections,
     }
+}
+
+fn assemble_plan(
+    situation: &Situation<'_>,
+    to: &PodName,
+    request: &Promote,
+    parts: PlanParts,
+    id: RunId,
+    now: Timestamp,
+) -> Plan {
+    let max_loss = parts.lost_transactions().value().copied().filter(|_| request.failover != Some(AcceptedLoss::Any));
+    let PlanParts { old_primary, siblings, unreachable, promotion, mut clients } = parts;
+    let from = old_primary.name();
+    let failed_primary =
+        if let OldPrimary::Failed(failed_primary) = &old_primary { Some(failed_primary) } else { None };
+    let (mut notes, mut interim_notes) = (promotion.notes, promotion.interim_notes);
+    notes.extend(left_out_notes(situation, &unreachable, to));
+    interim_notes.extend(sessions_note(situation, &from).filter(|_| !situation.is_sharded()));
+    let mut steps = promotion.before;
+    let first = steps.len();
+    let is_delegated = promotion.redirect == Redirect::ByFailoverManager;
+    if let Some(failed_primary) = failed_primary.filter(|_| promotion.rejoins_when.is_none()) {
+        steps.extend(clients.before_fencing.drain(..).filter(|_| !is_delegated));
+        steps.extend(failover::fence(situation, failed_primary, max_loss, promotion.restart_risk));
+    }
+    steps.extend(promotion.fence);
+    let batch_from = promotion.in_one_batch.then_some(steps.len());
+    let awaited = if is_delegated { clients.delegate_to_failover_manager() } else { Vec::new() };
+    let rerouting = clients.repeated_steps();
+    if promotion.redirect != Redirect::AfterPromotion {
+        steps.append(&mut clients.steps);
+    }
+    notes.extend(clients.notes);
+    let promote_index = steps.len();
+    steps.extend(promotion.promote.into_iter().chain(clients.steps));
+    if let (Some(failed_primary), Some(step)) = (failed_primary, steps.get_mut(promote_index)) {
+        step.requires.extend(failover::promotion_preconditions(situation, failed_primary, siblings));
+        interim_notes.extend(failover::interim_notes(situation, failed_primary, to));
+    }
+    if let (Some(failed_primary), Some(rejoined_when)) = (failed_primary, promotion.rejoins_when) {
+        let is_promoted = steps.get(promote_index).and_then(|step| step.applied_when.check()).cloned();
+        steps.extend(failover::delete_after_failover(situation, failed_primary, is_promoted, rejoined_when));
+    }
+    let last = steps.len().saturating_sub(1);
+    steps.extend(promotion.after);
+    if let Some(step) = steps.last_mut() {
+        step.ensures.extend(awaited);
+    }
+    if failed_primary.is_none_or(|failed| !failed.node_ready) {
+        steps.extend(rerouting.clone());
+    }
+    steps.extend(promotion.verify_write);
+    let goal_reached_index = steps.len();
+    if let Some(note) = failed_primary.and_then(|failed| failover::postponed_rejoin_note(situation, failed, to)) {
+        notes.push(note);
+    } else if let Some(failed) = failed_primary {
+        steps.extend(failover::rejoin(situation, failed, promotion.rejoin, promotion.demote_on_return));
+        steps.extend(if failed.node_ready || steps.len() > goal_reached_index { rerouting } else { Vec::new() });
+    }
+    steps.extend(promotion.records_safe_restart.then(|| record_safe_restart(situation, &from, now)));
+    finish(&mut steps, to, request);
+    let goal = Goal::Promote { from: Some(from), to: to.clone(), failover: failed_primary.is_some() };
+    Plan {
+        summary: promotion.summary,
+        notes,
+        interim_notes,
+        unreachable,
+        confirmations: failed_primary.map(failover::confirmations).unwrap_or_default(),
+        write_pause: failed_primary.is_none().then_some(WritePause {
+            limit: None,
+            first,
+            last,
+            batch_from,
+            blocked_steps: promotion.steps_until_commits,
+        }),
+        failed_at: failed_primary.and_then(|failed| failover::failed_at(situation, failed)),
+        can_wait_from: failed_primary.filter(|failed_primary| !failed_primary.node_ready).map(|_| goal_reached_index),
+        steps,
+        ..situation.plan(id, now, goal, &request.allowed)
+    }
+}
+
+/// Notes on the replicas that the plan does not attach to the new primary.
+fn left_out_notes(situation: &Situation<'_>, unreachable: &[PodName], to: &PodName) -> Vec<String> {
+    let outside = situation.topology.members_without_pod.value().into_iter().flatten();
+    let outside = outside.filter(|_| situation.has_manual_roles()).map(|name| {
+        format!("replica {name} is not a pod of the StatefulSet, and is not changed: make it replicate from {to}")
+    });
+    unreachable.iter().map(|replica| failover::unreachable_note(situation, replica, to)).chain(outside).collect()
+}
+
+/// Makes the first step repeat all checks, and applies `--step-timeout`.
+fn finish(steps: &mut [Step], to: &PodName, request: &Promote) {
+    if let Some(step) = steps.first_mut() {
+        step.requires.push(Check::SafeToPromote { pod: to.clone() });
+    }
+    for step in steps {
+        step.timeout = request.step_timeout.unwrap_or(step.timeout);
+    }
+}
+
+/// The checks of one candidate, those of the engine last.
+fn candidate_objections(situation: &Situation<'_>, row: &Row, request: &Promote, parts: PlanParts) -> Vec<Objection> {
+    let mut found = Vec::new();
+    // A replica may be NotReady only because it has no primary to replicate from. Promoting it resolves that.
+    let orphaned = request.failover.is_some() && parts.promotion.redirect == Redirect::ByFailoverManager;
+    if row.state != PodState::Ready && !(orphaned && matches!(row.state, PodState::NotReady(_))) {
+        let why = match &row.state {
+            PodState::NotReady(why) | PodState::Pending(why) | PodState::Failed(why) | PodState::Unknown(why) => why,
+            PodState::Terminating => "terminating",
+            PodState::Missing | PodState::Ready => "pod not found",
+        };
+        let measured = format!("{} is not ready: {why}", row.pod);
+        found.push(Objection::new(
+            "notReady",
+            ObjectionKind::Transient,
+            measured,
+            "Services only send clients to ready pods",
+        ));
+    }
+    if request.failover.is_none() {
+        found.extend(check_lag(situation, row));
+    }
+    if let Some(finding) = situation.topology.finding_about(&row.pod, Code::ReplicaIncomplete) {
+        let rule = "the new primary must have all data";
+        let kind =
+            if finding.severity == Severity::Critical { ObjectionKind::Permanent } else { ObjectionKind::Transient };
+        found.push(Objection::new("incomplete", kind, &finding.message, rule));
+    }
+    found.extend(role_reset::check_persistent(situation, &row.pod));
+    found.extend(parts.clients.objections);
+    found.extend(parts.promotion.objections);
+    found
+}
+
+/// The lag matters in a switchover: writes pause until the candidate has caught up.
+fn check_lag(situation: &Situation<'_>, row: &Row) -> Option<Objection> {
+    let limit = situation.max_lag_bytes;
+    match row.lag.as_ref().map(|lag| &lag.bytes) {
+        Some(Known::Value(lag)) if *lag > limit => Some(
+            Objection::new(
+                "lag",
+                ObjectionKind::Transient,
+                format!("{} is {} behind the primary", row.pod, bytes(*lag)),
+                format!("at most {} (--max-lag): writes pause until it has caught up", bytes(limit)),
+            )
+            .hint("wait, or raise --max-lag"),
+        ),
+        Some(Known::Value(_)) => None,
+        Some(Known::Unknown(why)) => Some(unknown_lag(row, why)),
+        None => Some(unknown_lag(row, "not reported")),
+    }
+}
+
+fn unknown_lag(row: &Row, why: &str) -> Objection {
+    Objection::new(
+        "lag",
+        ObjectionKind::Unknown,
+        format!("lag of {} unknown ({why})", row.pod),
+        "unknown counts as unsafe",
+    )
 }

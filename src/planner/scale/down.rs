@@ -2,8 +2,7 @@
 
 use jiff::Timestamp;
 
-use super::objections::{check_data_kept, check_retention_policy, scale_down_objections, without_overridden};
-use super::{Refusal, Situation, UNKNOWN_ROLE, gitops, members};
+use super::objections::{self, check_data_kept, check_retention_policy, scale_down_objections};
 use crate::analyze::report::{PodState, Row, RowClaim};
 use crate::engine::{Removal, RemovalRequest};
 use crate::model::{Known, NodeName, PodName, Role, Snapshot};
@@ -12,6 +11,8 @@ use crate::plan::{
     AppliedWhen, Check, Effect, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, Undo, Verdict,
     When,
 };
+use crate::planner::objections::without_overridden;
+use crate::planner::{Refusal, Situation, UNKNOWN_ROLE, gitops};
 
 /// Time on top of the grace period of a pod: detaching volumes, and delays of the control plane.
 const SLACK_SECONDS: u64 = 300;
@@ -107,13 +108,18 @@ fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> 
 }
 
 /// Asks the engine how to remove a member so that the first `replicas` ordinals remain.
-pub(super) fn removal(situation: &Situation<'_>, pod: &PodName, replicas: u32, throttle: Option<u64>) -> Removal {
+pub(in crate::planner) fn removal(
+    situation: &Situation<'_>,
+    pod: &PodName,
+    replicas: u32,
+    throttle: Option<u64>,
+) -> Removal {
     let remaining_pods = situation.remaining(replicas).filter_map(|row| situation.pod(&row.pod));
     let remaining = remaining_pods.map(|pod| (pod, situation.container(pod))).collect();
     let container = situation.pod(pod).and_then(|pod| situation.container(pod));
     let request = RemovalRequest { workload: situation.workload, name: pod.clone(), container, remaining, throttle };
     let mut removal = situation.with_answers(|answers| situation.engine.removal(answers, &request));
-    removal.objections.extend(members::check_free_space(situation, pod, &removal, replicas));
+    removal.objections.extend(objections::check_free_space(situation, pod, &removal, replicas));
     if throttle.is_some() && !removal.supports_throttle {
         let measured = format!("--throttle is not supported for {}", situation.engine.title);
         let objection = Objection::new("throttle", ObjectionKind::Permanent, measured, "a limit is never ignored");
@@ -170,7 +176,7 @@ fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, remo
 }
 
 /// The check that the first `replicas` ordinals still have their PVCs.
-pub(super) fn remaining_claims_kept(situation: &Situation<'_>, replicas: u32) -> Check {
+pub(in crate::planner) fn remaining_claims_kept(situation: &Situation<'_>, replicas: u32) -> Check {
     let remaining = situation.remaining(replicas).flat_map(|row| &row.claims).collect::<Vec<_>>();
     let claims = situation.snapshot.claims.iter().filter(|claim| remaining.iter().any(|row| row.name == claim.name()));
     Check::ClaimsKept { claims: claims.map(|claim| ObjectRef::of(&claim.meta)).collect() }
@@ -184,7 +190,7 @@ fn own_claims<'r>(situation: &Situation<'_>, row: &'r Row) -> Vec<&'r RowClaim> 
 }
 
 /// After a member has lost its volume, one that is removed or resynced next may have the last copy of the data.
-pub(super) fn are_claims_kept(snapshot: &Snapshot, claims: &[ObjectRef]) -> Verdict {
+pub(in crate::planner) fn are_claims_kept(snapshot: &Snapshot, claims: &[ObjectRef]) -> Verdict {
     let is_kept = |planned: &ObjectRef| match snapshot.claim(&planned.uid) {
         Known::Value(Some(claim)) if claim.meta.deleting.is_none() => Verdict::Holds,
         Known::Value(_) => Verdict::broken(format!(
@@ -231,7 +237,11 @@ fn scale_step(
     }
 }
 
-pub(super) fn delete_claim_step(situation: &Situation<'_>, claim: &RowClaim, requires: Vec<Check>) -> Option<Step> {
+pub(in crate::planner) fn delete_claim_step(
+    situation: &Situation<'_>,
+    claim: &RowClaim,
+    requires: Vec<Check>,
+) -> Option<Step> {
     let namespace = &situation.workload.meta.namespace;
     let found = situation
         .snapshot
@@ -281,7 +291,7 @@ fn claim_notes(situation: &Situation<'_>, row: &Row, removal: &Removal, request:
 }
 
 /// A note on what is lost with a PVC.
-pub(super) fn claim_deletion_note(claim: &RowClaim, node: Option<&NodeName>) -> String {
+pub(in crate::planner) fn claim_deletion_note(claim: &RowClaim, node: Option<&NodeName>) -> String {
     let volume = match claim.reclaim_policy.as_deref() {
         Some("Retain") => "; its PV is kept (Retain)",
         Some(_) => " with its PV and all data",

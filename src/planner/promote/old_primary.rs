@@ -2,10 +2,10 @@
 
 use jiff::Timestamp;
 
-use super::Situation;
 use crate::analyze::is_primary_label;
 use crate::model::{ContainerName, Known, Phase, Pod, PodName, REVISION_LABEL};
 use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, RestartCheck, Step, Timeout, Undo, When};
+use crate::planner::Situation;
 
 /// The back-off before each restart, in seconds. The first restart is immediate.
 const BACKOFF_SECONDS: [u64; 6] = [10, 20, 40, 80, 160, 300];
@@ -15,7 +15,7 @@ const BACKOFF_RESET_SECONDS: i64 = 600;
 
 /// Returns the back-off, in seconds, if the container stopped now. It follows the last measured one: kubelets can be configured with
 /// shorter ones.
-pub(super) fn next_restart_backoff(pod: &Pod, container: &ContainerName, now: Timestamp) -> Known<u64> {
+pub(in crate::planner) fn next_restart_backoff(pod: &Pod, container: &ContainerName, now: Timestamp) -> Known<u64> {
     let Some(state) = pod.container_states.iter().find(|state| state.name == *container && !state.init) else {
         return Known::Unknown("the kubelet reports no state of the container".to_owned());
     };
@@ -42,7 +42,7 @@ const REPLACE_FROM_SECONDS: u64 = 20;
 
 /// The step that deletes the pod of a stopped primary, so that its member starts without the back-off. `None` if that is short and no
 /// new pod `is_wanted`, or if a new pod might differ from this one, or not be scheduled.
-pub(super) fn replace_pod(
+pub(in crate::planner) fn replace_pod(
     situation: &Situation<'_>,
     member: &PodName,
     backoff_seconds: u64,
@@ -82,13 +82,13 @@ pub(super) fn replace_pod(
 }
 
 /// The annotation with the revision whose pods have restarted as replicas.
-pub(super) const SAFE_RESTART_ANNOTATION: &str = "kubectl-stateful.io/restarts-as-replica";
+pub(in crate::planner) const SAFE_RESTART_ANNOTATION: &str = "kubectl-stateful.io/restarts-as-replica";
 
 /// Timeout of one request.
 const REQUEST_TIMEOUT: Timeout = Timeout::seconds(30);
 
 /// Whether pods with the revision of a member have restarted as replicas before.
-pub(super) fn is_safe_restart_recorded(situation: &Situation<'_>, member: &PodName) -> bool {
+pub(in crate::planner) fn is_safe_restart_recorded(situation: &Situation<'_>, member: &PodName) -> bool {
     let recorded = situation
         .workload
         .meta
@@ -99,7 +99,7 @@ pub(super) fn is_safe_restart_recorded(situation: &Situation<'_>, member: &PodNa
 }
 
 /// Annotates the revision of a member as safe to restart, so that the next switchover does not wait for the restart.
-pub(super) fn record_safe_restart(situation: &Situation<'_>, member: &PodName, now: Timestamp) -> Step {
+pub(in crate::planner) fn record_safe_restart(situation: &Situation<'_>, member: &PodName, now: Timestamp) -> Step {
     let revision = situation.pod(member).and_then(Pod::revision).unwrap_or_default();
     let value = format!("{revision} seen {}", now.strftime("%Y-%m-%d"));
     let annotated = Check::Annotated { key: SAFE_RESTART_ANNOTATION.to_owned(), value: value.clone() };

@@ -69,7 +69,6 @@ impl Session<'_> {
 
 /// The copy of the volumes of one member.
 pub(crate) struct VolumeCopy<'a> {
-    /// The cluster.
     pub(crate) cluster: &'a Cluster,
     /// The migration.
     pub(crate) context: RelocationContext<'a>,

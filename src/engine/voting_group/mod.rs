@@ -71,7 +71,6 @@ pub(super) enum RaftRole {
 
 /// The engine's terms for the roles.
 pub(super) struct RoleNames {
-    /// A leader.
     pub(super) leader: &'static str,
     /// A follower with a vote.
     pub(super) follower: &'static str,
@@ -83,7 +82,6 @@ pub(super) struct RoleNames {
 
 /// A pod and the state of its member.
 pub(super) struct MemberReport<'a> {
-    /// The pod.
     pub(super) pod: &'a Pod,
     /// The member's ID, if it reports it.
     pub(super) id: Option<String>,

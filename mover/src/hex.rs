@@ -3,7 +3,6 @@
 use std::fmt::Write as _;
 
 /// Encodes bytes as lower-case digits.
-#[must_use]
 pub fn encode(bytes: &[u8]) -> String {
     bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut text, byte| {
         let _ = write!(text, "{byte:02x}");
@@ -12,7 +11,6 @@ pub fn encode(bytes: &[u8]) -> String {
 }
 
 /// Decodes digits. `None` if they are invalid or their number is odd.
-#[must_use]
 pub fn decode(text: &str) -> Option<Vec<u8>> {
     if !text.is_ascii() || !text.len().is_multiple_of(2) || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return None;

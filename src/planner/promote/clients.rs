@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use super::{Situation, gitops};
 use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_named_for_reads, is_primary_label, selects_labels};
 use crate::engine::MemberServer;
 use crate::model::{AddressList, Endpoint, Meta, Pod, PodName, Resource, Service, Snapshot};
@@ -11,6 +10,7 @@ use crate::plan::{
     AppliedWhen, Check, Effect, EndpointTarget, Goal, ObjectRef, Objection, ObjectionKind, Plan, Step, Timeout, Undo,
     Verdict, When,
 };
+use crate::planner::{Situation, gitops};
 
 /// Timeout for a change of a label or selector, which is one request.
 const REQUEST_TIMEOUT: Timeout = Timeout::seconds(30);
@@ -23,22 +23,22 @@ const CLIENTS_FOLLOW: &str = "clients must reach the new primary";
 
 /// How clients reach the primary.
 #[derive(Default)]
-pub(super) struct ClientRouting {
+pub(in crate::planner) struct ClientRouting {
     /// The steps that remove role labels from a failed primary. Their undo labels its new pod.
-    pub(super) before_fencing: Vec<Step>,
+    pub(in crate::planner) before_fencing: Vec<Step>,
     /// The steps that redirect clients.
-    pub(super) steps: Vec<Step>,
+    pub(in crate::planner) steps: Vec<Step>,
     /// Notes for the plan.
-    pub(super) notes: Vec<String>,
+    pub(in crate::planner) notes: Vec<String>,
     /// A Service that selects the primary, if there is one.
-    pub(super) service: Option<String>,
+    pub(in crate::planner) service: Option<String>,
     /// Refusals because Services could not be read, or would be reverted.
-    pub(super) objections: Vec<Objection>,
+    pub(in crate::planner) objections: Vec<Objection>,
 }
 
 impl ClientRouting {
     /// The steps that redirect clients again at the end: `kubectl apply` reverts a selector, and a new pod has no role label.
-    pub(super) fn repeated_steps(&self) -> Vec<Step> {
+    pub(in crate::planner) fn repeated_steps(&self) -> Vec<Step> {
         let can_be_reverted = |step: &&Step| {
             matches!(&step.effect, Effect::Label { key, to: Some(value), .. } if is_primary_label(key, value))
                 || matches!(step.effect, Effect::SetServiceSelector { .. })
@@ -51,7 +51,7 @@ impl ClientRouting {
 
     /// Removes the steps that a failover manager does itself: it moves the role labels. Returns the checks to wait for instead. Addresses
     /// of Services without selector are not changed either, because it is unknown who maintains them.
-    pub(super) fn delegate_to_failover_manager(&mut self) -> Vec<Check> {
+    pub(in crate::planner) fn delegate_to_failover_manager(&mut self) -> Vec<Check> {
         let mut awaited = Vec::new();
         let notes = &mut self.notes;
         notes.clear();
@@ -72,7 +72,11 @@ impl ClientRouting {
 }
 
 /// Finds how clients reach the old primary, and how to redirect them.
-pub(super) fn plan_routing(situation: &Situation<'_>, from: Option<&Pod>, to: &MemberServer) -> ClientRouting {
+pub(in crate::planner) fn plan_routing(
+    situation: &Situation<'_>,
+    from: Option<&Pod>,
+    to: &MemberServer,
+) -> ClientRouting {
     let mut clients = ClientRouting::default();
     if let Some(gap) = situation.snapshot.gap(Resource::Services) {
         let measured = format!("Services are unknown ({})", gap.why);
@@ -153,7 +157,7 @@ fn routes_writes_to_member(situation: &Situation<'_>, service: &Service) -> bool
 }
 
 /// The reasons why clients would not follow if another member replaced `primary`. The route is found by the pods that Services select.
-pub(super) fn check_route(situation: &Situation<'_>, primary: &Pod) -> Vec<Objection> {
+pub(in crate::planner) fn check_route(situation: &Situation<'_>, primary: &Pod) -> Vec<Objection> {
     let (set, name) = (situation.set_of(&primary.meta.name), &primary.meta.name);
     let others = situation.report.rows.iter().filter(|row| row.wanted && row.pod.0 != *name);
     let others: Vec<Pod> = others.map(|row| pod_or_template(situation, &row.pod)).collect();
@@ -244,7 +248,7 @@ fn check_other_labels(service: &Service, candidate: &Pod) -> Option<Objection> {
 }
 
 /// Finds the Services and labels that send writes to a member other than the primary.
-pub(super) fn repair_routing(
+pub(in crate::planner) fn repair_routing(
     situation: &Situation<'_>,
     primary: &MemberServer,
     abandoned: Option<&Plan>,
@@ -355,7 +359,7 @@ fn pooler_notes(services: &[&Service]) -> impl Iterator<Item = String> {
 }
 
 /// Finds how clients reached a failed primary.
-pub(super) fn plan_failover_routing(
+pub(in crate::planner) fn plan_failover_routing(
     situation: &Situation<'_>,
     old_primary: &PodName,
     to: &MemberServer,
@@ -368,7 +372,7 @@ pub(super) fn plan_failover_routing(
 }
 
 /// The pod of a member. If it is gone, Services are matched by the name and labels that it had.
-pub(super) fn pod_or_template(situation: &Situation<'_>, member: &PodName) -> Pod {
+pub(in crate::planner) fn pod_or_template(situation: &Situation<'_>, member: &PodName) -> Pod {
     let set = situation.set_of(member.as_str());
     let mut pod = situation.pod(member).cloned().unwrap_or_default();
     pod.meta.name.clone_from(&member.0);
@@ -379,7 +383,7 @@ pub(super) fn pod_or_template(situation: &Situation<'_>, member: &PodName) -> Po
 }
 
 /// Judges [`Check::NoWritesRouted`].
-pub(super) fn no_writes_routed(situation: &Situation<'_>, member: &PodName) -> Verdict {
+pub(in crate::planner) fn no_writes_routed(situation: &Situation<'_>, member: &PodName) -> Verdict {
     if let Some(gap) = situation.snapshot.gap(Resource::Services) {
         return Verdict::unknown(gap.to_string());
     }
@@ -396,7 +400,7 @@ pub(super) fn no_writes_routed(situation: &Situation<'_>, member: &PodName) -> V
 }
 
 /// Judges [`Check::NoClients`].
-pub(super) fn has_no_clients(situation: &Situation<'_>, pod: &PodName) -> Verdict {
+pub(in crate::planner) fn has_no_clients(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     let member = situation.topology.member(pod).filter(|member| member.role.value().is_some());
     if member.is_some_and(|member| member.sessions.value().is_none_or(|sessions| sessions.total() > 0)) {
         return Verdict::not_yet(format!("{pod} has clients"));
@@ -405,7 +409,12 @@ pub(super) fn has_no_clients(situation: &Situation<'_>, pod: &PodName) -> Verdic
 }
 
 /// Judges [`Check::Selects`].
-pub(super) fn service_selects(situation: &Situation<'_>, service_ref: &ObjectRef, key: &str, value: &str) -> Verdict {
+pub(in crate::planner) fn service_selects(
+    situation: &Situation<'_>,
+    service_ref: &ObjectRef,
+    key: &str,
+    value: &str,
+) -> Verdict {
     if let Some(gap) = situation.snapshot.gap(Resource::Services) {
         return Verdict::unknown(gap.to_string());
     }
@@ -420,7 +429,7 @@ pub(super) fn service_selects(situation: &Situation<'_>, service_ref: &ObjectRef
 }
 
 /// A note on the client sessions that end.
-pub(super) fn sessions_note(situation: &Situation<'_>, from: &PodName) -> Option<String> {
+pub(in crate::planner) fn sessions_note(situation: &Situation<'_>, from: &PodName) -> Option<String> {
     let row = situation.report.rows.iter().find(|row| row.pod == *from)?;
     let sessions = row.sessions.value().filter(|sessions| sessions.total() > 0)?;
     let idle = match sessions.idle_in_transaction {

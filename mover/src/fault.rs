@@ -27,7 +27,6 @@ impl fmt::Display for DisplayPath<'_> {
 }
 
 impl Fault {
-    /// Creates an error.
     pub(super) fn new(kind: FaultKind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into() }
     }
