@@ -10,8 +10,8 @@ mod proposal;
 mod tests;
 
 use crate::analyze::report::Report;
-use crate::analyze::{Criteria, FORMER_PRIMARY, analyze};
-use crate::model::{Code, Finding, FindingRef, Remedy, RunState, Severity, Snapshot, Uid};
+use crate::analyze::{Criteria, analyze};
+use crate::model::{Code, Finding, FindingRef, Remedy, Rule, RunState, Severity, Snapshot, Uid};
 use command::Command;
 use proposal::Proposal;
 
@@ -43,8 +43,8 @@ pub fn check_commands(snapshot: &Snapshot, criteria: &Criteria, container: Optio
     let all: Vec<Finding> = reports.iter().flat_map(|report| report.findings.clone()).collect();
     let runs = snapshot.runs.iter().flatten().filter(|run| reports.iter().any(|one| one.head.uid == run.workload));
     let has_unfinished_run = runs.map(|run| run.state).any(RunState::blocks_changes);
-    let mut unready = reports.iter().flat_map(|report| &report.rows).flat_map(|row| &row.unready_blockers);
-    let may_start_second_primary = unready.any(|blocker| blocker.code == FORMER_PRIMARY);
+    let mut objections = reports.iter().flat_map(|report| &report.rows).flat_map(|row| &row.objections);
+    let may_start_second_primary = objections.any(|blocker| blocker.rule == Rule::FormerPrimary);
     for report in reports {
         if !has_unfinished_run {
             proposal::suggest_switchover(snapshot, criteria, container, report);

@@ -5,9 +5,9 @@ use super::{Checker, Verdict};
 use crate::analyze::Criteria;
 use crate::analyze::report::{Report, Safe};
 use crate::engine;
-use crate::model::{PodName, Snapshot, Uid, WorkloadName};
+use crate::model::{Objection, ObjectionKind, Overrides, PodName, Rule, Snapshot, Uid, WorkloadName};
 use crate::phrase::kubectl;
-use crate::plan::{Objection, ObjectionKind, Plan, RestartKind, Revert, RunId, StorageChange, VolumeChange};
+use crate::plan::{Plan, RestartKind, Revert, RunId, StorageChange, VolumeChange};
 use crate::planner::{self, AcceptedLoss, Candidate, Migrate, Promote, Refusal, Restart, Situation, Strategy};
 use crate::wire::parse_bytes;
 
@@ -72,7 +72,7 @@ pub(super) fn suggest_switchover(
     let Report { head, rows, .. } = report;
     let mut blockers =
         rows.iter_mut().filter_map(|row| if let Safe::No(all) = &mut row.safe { Some(all) } else { None }).flatten();
-    let Some(blocker) = blockers.find(|blocker| blocker.code == "primary") else { return };
+    let Some(blocker) = blockers.find(|blocker| blocker.rule == Rule::Primary) else { return };
     if !engine::by_name(&head.engine.engine).is_some_and(|engine| engine.is_verified) {
         return;
     }
@@ -88,7 +88,7 @@ impl Checker<'_> {
     /// Plans a proposal. An override is the user's decision after reading the refusal, so none is suggested.
     pub(super) fn plan(&self, proposal: &Proposal) -> Verdict {
         let Some(objections) = self.objections(proposal) else { return Verdict::Needless };
-        match (objections.iter().find(|one| one.allow.is_none()), objections.first()) {
+        match (objections.iter().find(|one| !one.can_be_overridden()), objections.first()) {
             (Some(Objection { measured, hint, .. }), _) => {
                 let hint = hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default();
                 Verdict::Withheld(format!("not with this plugin now: {measured}{hint}"))
@@ -113,17 +113,13 @@ impl Checker<'_> {
         let of_member = |pod: &PodName| self.situation(&situation.set_of(pod.as_str()).meta.uid);
         match proposal {
             Proposal::Migrate(pod, strategy) => {
-                let request = Migrate {
-                    strategy: *strategy,
-                    allowed: Vec::new(),
-                    may_stay: *strategy == Strategy::Rebuild,
-                    ..Migrate::default()
-                };
+                let request =
+                    Migrate { strategy: *strategy, may_stay: *strategy == Strategy::Rebuild, ..Migrate::default() };
                 Some(objections_to(planner::migrate(&of_member(pod)?, pod, &request, id, now)))
             }
             // A cleanup is not urgent: its command tells the user to wait.
             Proposal::Finish(pod) => {
-                let objections = objections_to(planner::finish(&of_member(pod)?, pod, &[], id, now));
+                let objections = objections_to(planner::finish(&of_member(pod)?, pod, &Overrides::default(), id, now));
                 Some(objections.into_iter().filter(|one| one.kind != ObjectionKind::Transient).collect())
             }
             Proposal::Repair(primary) => {
@@ -144,7 +140,7 @@ impl Checker<'_> {
                     (Revert { set, images, passed: Vec::new(), from: None }, to)
                 });
                 let rolling = planner::select_pods(&situation, RestartKind::Rollout, None, revert);
-                Some(rollout_objections(&situation, &Restart { rolling, allowed: Vec::new() }))
+                Some(rollout_objections(&situation, &Restart { rolling, overrides: Overrides::default() }))
             }
             Proposal::Resize(name, bytes, template) => {
                 let set = situation.statefulsets().find(|set| set.name() == *name)?;
@@ -155,11 +151,11 @@ impl Checker<'_> {
                 let mut rolling = planner::select_pods(&situation, RestartKind::Expansion, None, None);
                 rolling.storage =
                     Some(StorageChange::new(set.name(), VolumeChange { template, bytes: Some(*bytes), class: None }));
-                Some(rollout_objections(&situation, &Restart { rolling, allowed: Vec::new() }))
+                Some(rollout_objections(&situation, &Restart { rolling, overrides: Overrides::default() }))
             }
             Proposal::Hold => {
                 let rolling = planner::select_pods(&situation, RestartKind::Canary, None, None);
-                Some(rollout_objections(&situation, &Restart { rolling, allowed: Vec::new() }))
+                Some(rollout_objections(&situation, &Restart { rolling, overrides: Overrides::default() }))
             }
             // The plan itself needs the data loss, which only the command measures.
             Proposal::Failover => {

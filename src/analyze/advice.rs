@@ -126,7 +126,7 @@ pub(super) fn apply<'a>(
         {
             subject.add(remedy, raw);
         }
-        let may_return = |ordinal| role_reset::may_return_as_primary(database, subject.set, engine, topology, ordinal);
+        let may_return = |ordinal| role_reset::may_return_as_primary(database, subject.set, topology, ordinal);
         if KEEP_MEMBER_DOWN.contains(&code) && subject.ordinal.is_some_and(may_return) {
             raw.finding.options.splice(..0, subject.remedy(DEMOTE_FIRST));
         }

@@ -5,7 +5,6 @@ use jiff::{SignedDuration, Timestamp};
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
 use super::replication::is_disconnected;
-use super::role_reset::has_manual_roles;
 use super::volumes::retained_member;
 use crate::model::{Code, Pod, Resource, Role, SUCCESSOR_LABEL, Severity, Topology, Volume};
 
@@ -22,7 +21,7 @@ pub(super) fn find(
     topology: &Topology,
     findings: &mut Findings,
 ) {
-    findings.add_optional(find_empty_restart(database, context, engine, topology));
+    findings.add_optional(find_empty_restart(context, engine, topology));
     findings.add_optional(find_empty_survivor(database, context, engine, topology));
     for volume in context.index.retained_volumes(context.namespace()) {
         findings.add_optional(find_last_copy(database, context, engine, topology, volume));
@@ -30,14 +29,9 @@ pub(super) fn find(
 }
 
 /// Finds a Redis master that is down and has lost its volume, or never had one. Replicas of other engines refuse to follow an empty primary.
-fn find_empty_restart(
-    database: &DatabaseContext<'_>,
-    context: &SetContext<'_>,
-    engine: &str,
-    topology: &Topology,
-) -> Option<RawFinding> {
+fn find_empty_restart(context: &SetContext<'_>, engine: &str, topology: &Topology) -> Option<RawFinding> {
     let waits = || topology.primaries().next().is_none() && topology.members.iter().any(is_disconnected);
-    (engine == "redis" && waits() && has_manual_roles(database, engine, topology)).then_some(())?;
+    (engine == "redis" && waits() && topology.has_manual_roles()).then_some(())?;
     topology.findings.iter().all(|one| one.code != Code::PrimaryRestartsEmpty).then_some(())?;
     let loss = |master: &OrdinalContext<'_>| {
         let replicas = context.ordinals.iter().filter(|one| topology.has_role(&one.name));

@@ -28,6 +28,7 @@ pub(super) fn read(database: &DatabaseContext<'_>, criteria: &Criteria) -> (Reco
     for member in &mut topology.members {
         member.obstacle = obstacle(member, &outputs);
     }
+    topology.authority = super::role_reset::authority(database, engine, &topology);
     if let Some(title) = &topology.title {
         recognised.title.clone_from(title);
     }

@@ -61,7 +61,7 @@ pub(crate) use owners::gitops_owner;
 pub use owners::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
 pub(crate) use replication::find_diverged;
 pub(crate) use role_reset::is_for_primary;
-pub(crate) use safety::FORMER_PRIMARY;
+
 pub(crate) use state::{broken_reason, start_failure};
 pub(crate) use writes::{POD_NAME_LABEL, is_for_writes, is_named_for_reads, is_primary_label, is_replica_label};
 

@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use serde::Serialize;
 
 use crate::model::{
-    ClaimName, Code, Database, Finding, Known, Lag, Namespace, NodeName, PodName, Recognised, Role, Sessions, Severity,
-    SyncRule, SyncState, Uid, VolumeName, WorkloadName,
+    ClaimName, Code, Database, Finding, Known, Lag, Namespace, NodeName, Objection, PodName, Recognised, Role,
+    Sessions, Severity, SyncRule, SyncState, Uid, VolumeName, WorkloadName,
 };
 
 /// Everything that `status` shows about one StatefulSet.
@@ -293,12 +293,9 @@ pub struct Row {
     pub timeline: Option<u32>,
     /// Whether it is safe to stop now.
     pub safe: Safe,
-    /// The unknown facts in addition to [`Safe::No`]. A plan that ignores all reasons of `No` must still check them.
+    /// All reasons against replacing its pod, also those that `safe` leaves out.
     #[serde(skip)]
-    pub also_unknown: Vec<Blocker>,
-    /// If its pod is not ready: the further reasons against replacing it.
-    #[serde(skip)]
-    pub unready_blockers: Vec<Blocker>,
+    pub objections: Vec<Objection>,
 }
 
 impl Row {
@@ -306,8 +303,7 @@ impl Row {
     fn is_measured(&self) -> bool {
         self.role.value().is_some()
             && self.lag.as_ref().is_none_or(|lag| lag.bytes.value().is_some() || lag.delay_ms.value().is_some())
-            && !matches!(self.safe, Safe::Unknown(_))
-            && self.also_unknown.is_empty()
+            && (self.state != PodState::Ready || !self.objections.iter().any(Objection::is_unknown))
     }
 }
 
@@ -385,21 +381,7 @@ pub enum Safe {
     /// Safe.
     Yes,
     /// Not safe, with all reasons.
-    No(Vec<Blocker>),
+    No(Vec<Objection>),
     /// Required facts are unknown; counts as unsafe.
-    Unknown(Vec<Blocker>),
-}
-
-/// A reason not to stop an ordinal.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(rename_all = "camelCase")]
-pub struct Blocker {
-    /// Stable code for scripts: `primary`, `pdb`, `lastCopy`, `syncStandby`, `lowerOrdinals`, `lag`, `quorum`,
-    /// `alreadyDown`, `roleUnknown`, `memberDown`, `membersChanging`, `schema`, `health`, ...
-    pub code: &'static str,
-    /// The reason with the measured values.
-    pub why: String,
-    /// The command to run next.
-    pub next: Option<String>,
+    Unknown(Vec<Objection>),
 }

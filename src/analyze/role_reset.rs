@@ -3,8 +3,8 @@
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::replication::is_receiving;
 use super::{is_primary_label, is_replica_label};
-use crate::engine::{self, ProbeAnswers};
-use crate::model::{Member, Role, Topology, Workload};
+use crate::engine::{self, Engine, ProbeAnswers};
+use crate::model::{Authority, Member, Role, RoleVariable, Topology, Workload};
 use crate::phrase::list;
 
 /// Returns why a new pod may accept writes, although the member of `ordinal` does not.
@@ -26,10 +26,8 @@ pub(super) fn risk(
     // Templates that set roles by ordinal make the first one the primary.
     let has_moved =
         if is_in_other_set { is_for_primary(set, primary_set) } else { primary_ordinal != set.first_ordinal };
-    let engine = engine::by_name(engine).filter(|_| (has_moved || is_detached) && !topology.is_peer_cluster())?;
-
-    let promoter =
-        engine.promoter.as_ref().filter(|promoter| !with_answers(database, topology, promoter.has_failover_manager))?;
+    let engine = engine::by_name(engine).filter(|_| (has_moved || is_detached) && topology.has_manual_roles())?;
+    let promoter = engine.promoter.as_ref()?;
     if is_detached {
         return Some("it replicates from no member: it may restart as a second primary".to_owned());
     }
@@ -58,14 +56,13 @@ pub(super) fn saved_as_primary(
     let why = with_answers(database, topology, |answers| {
         (promoter.saved_as_primary)(answers, set, &ordinal.name, &container)
     })?;
-    has_manual_roles(database, engine, topology).then(|| format!("it may restart as a second primary: {why}"))
+    topology.has_manual_roles().then(|| format!("it may restart as a second primary: {why}"))
 }
 
 /// Whether a member that is down has the ordinal of a first primary or is the source of a replica, and nothing would demote it beside the present one.
 pub(super) fn may_return_as_primary(
     database: &DatabaseContext<'_>,
     context: &SetContext<'_>,
-    engine: &str,
     topology: &Topology,
     ordinal: &OrdinalContext<'_>,
 ) -> bool {
@@ -78,7 +75,7 @@ pub(super) fn may_return_as_primary(
     is_down
         && is_replaced
         && (is_source || ordinal.ordinal == context.workload.first_ordinal)
-        && has_manual_roles(database, engine, topology)
+        && topology.has_manual_roles()
 }
 
 /// The evidence that a primary has started empty, instead of being promoted in the place of a member that is down.
@@ -95,10 +92,23 @@ pub(super) fn emptiness(
     (primary.timeline == Some(1)).then(|| format!("it was never promoted (timeline 1), and {} is down", down.name))
 }
 
-/// Whether the engine has a primary, and no failover manager demotes a second one.
-pub(super) fn has_manual_roles(database: &DatabaseContext<'_>, engine: &str, topology: &Topology) -> bool {
-    let promoter = engine::by_name(engine).and_then(|engine| engine.promoter.as_ref());
-    promoter.is_some_and(|promoter| !with_answers(database, topology, promoter.has_failover_manager))
+/// Finds out who decides the roles.
+pub(super) fn authority(database: &DatabaseContext<'_>, engine: &Engine, topology: &Topology) -> Authority {
+    let variable = database.sets.iter().find_map(|SetContext { workload, .. }| {
+        Some(RoleVariable { set: workload.name(), name: workload.role_variable()?.to_owned() })
+    });
+    match &engine.promoter {
+        Some(promoter) if with_answers(database, topology, promoter.has_failover_manager) => {
+            Authority::Manager(variable)
+        }
+        Some(_) if !topology.is_peer_cluster() => variable.map_or(Authority::DataDirectory, Authority::Template),
+        None if engine.is_generic() => Authority::Unknown,
+        _ if topology.primaries().next().is_some() || topology.members.iter().any(|one| one.is_leader) => {
+            Authority::Election
+        }
+        _ if topology.is_peer_cluster() => Authority::Nobody,
+        _ => Authority::Unknown,
+    }
 }
 
 fn with_answers<T>(database: &DatabaseContext<'_>, topology: &Topology, read: impl Fn(&ProbeAnswers<'_>) -> T) -> T {

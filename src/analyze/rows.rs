@@ -10,7 +10,7 @@ pub(super) fn row(
     ordinal: &OrdinalContext<'_>,
     safety: &SafetyCheck<'_, '_>,
 ) -> Row {
-    let (safe, also_unknown) = safety.judge(ordinal);
+    let (safe, objections) = safety.judge(ordinal);
     let member = topology.member(&ordinal.name).filter(|_| ordinal.pod.is_some());
     let absent = if ordinal.pod.is_some() { "not a member of the cluster" } else { "no pod" };
     let node = ordinal.pod.and_then(|pod| pod.node.clone());
@@ -35,8 +35,7 @@ pub(super) fn row(
         position: member.and_then(|member| member.position.clone()),
         timeline: member.and_then(|member| member.timeline),
         safe,
-        also_unknown,
-        unready_blockers: safety.judge_unready(ordinal),
+        objections,
     }
 }
 

@@ -4,15 +4,12 @@
 
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::node_access::{self, NodeAccess};
-use super::pdbs;
 use super::replication::{Leadership, ReplicationState};
-use super::report::{Blocker, PodState, Rollout, Safe};
-use super::{role_reset, rollout};
-use crate::engine;
-use crate::model::{Code, Known, Member, Needs, PodManagement, Role, Topology};
-
-/// The code of the blocker of a member that is down, and may start as a second primary.
-pub(crate) const FORMER_PRIMARY: &str = "formerPrimary";
+use super::report::{PodState, Rollout, Safe};
+use super::{pdbs, role_reset, rollout};
+use crate::engine::{self, Engine};
+use crate::model::ObjectionKind::{Permanent, Unknowable};
+use crate::model::{Code, Known, Member, Needs, Objection, PodManagement, Role, Rule, Topology};
 
 /// The inputs of the safety checks.
 pub(super) struct SafetyCheck<'s, 'a> {
@@ -28,91 +25,81 @@ pub(super) struct SafetyCheck<'s, 'a> {
     pub(super) data_without_pvc: bool,
 }
 
-/// Reasons against stopping an ordinal.
-#[derive(Default)]
-struct Blockers {
-    no: Vec<Blocker>,
-    unknown: Vec<Blocker>,
-}
-
-impl Blockers {
-    fn add_unsafe(&mut self, code: &'static str, why: impl Into<String>) {
-        self.no.push(Blocker { code, why: why.into(), next: None });
-    }
-
-    fn add_unknown(&mut self, code: &'static str, why: impl Into<String>) {
-        self.unknown.push(Blocker { code, why: why.into(), next: None });
-    }
-
-    /// The answer, and the unknown facts that it does not list.
-    fn verdict(self) -> (Safe, Vec<Blocker>) {
-        if !self.no.is_empty() {
-            (Safe::No(self.no), self.unknown)
-        } else if self.unknown.is_empty() {
-            (Safe::Yes, Vec::new())
-        } else {
-            (Safe::Unknown(self.unknown), Vec::new())
-        }
-    }
-}
-
 impl SafetyCheck<'_, '_> {
-    /// Judges one ordinal while all others stay as they are.
-    pub(super) fn judge(&self, ordinal: &OrdinalContext<'_>) -> (Safe, Vec<Blocker>) {
-        let mut blockers = Blockers::default();
+    /// Judges one ordinal while all others stay as they are: the answer of the column, and all reasons against replacing its pod.
+    pub(super) fn judge(&self, ordinal: &OrdinalContext<'_>) -> (Safe, Vec<Objection>) {
         if let PodState::Unknown(why) = &ordinal.state {
-            blockers.add_unknown("notRead", format!("pods are unknown ({why})"));
-            return blockers.verdict();
+            let unread = vec![Rule::NotRead.unknown(format!("pods are unknown ({why})"))];
+            return (Safe::Unknown(unread.clone()), unread);
         }
-        self.check_primary(ordinal, &mut blockers);
-        if is_down(ordinal, &mut blockers) {
-            return blockers.verdict();
+        let mut found = Vec::new();
+        self.check_primary(ordinal, &mut found);
+        if let Some(down) = check_down(ordinal) {
+            // The column needs no more reasons for a member that is down, but a command that replaces its pod does.
+            let safe = Safe::No(found.iter().cloned().chain([down]).collect());
+            self.check_unready(ordinal, &mut found);
+            return (safe, found);
         }
         match pdbs::eviction_blocker(self.context, ordinal) {
             Ok(None) => {}
-            Ok(Some(why)) => blockers.add_unsafe("pdb", why),
-            Err(why) => blockers.add_unknown("pdb", why),
+            Ok(Some(why)) => found.push(Rule::Pdb.transient(why)),
+            Err(why) => found.push(Rule::Pdb.unknown(why)),
         }
-        self.check_new_pod(ordinal, &mut blockers);
-        self.check_remaining_members(ordinal, &mut blockers);
-        blockers.verdict()
+        self.check_new_pod(ordinal, &mut found);
+        self.check_remaining_members(ordinal, &mut found);
+        let (unknown, known): (Vec<_>, Vec<_>) = found.into_iter().partition(Objection::is_unknown);
+        let safe = match (&known[..], &unknown[..]) {
+            ([], []) => Safe::Yes,
+            ([], _) => Safe::Unknown(unknown.clone()),
+            _ => Safe::No(known.clone()),
+        };
+        (safe, [known, unknown].concat())
     }
 
-    /// The reasons against replacing a pod that is not ready; empty for other pods. Its member counts for the cluster if it responds.
-    pub(super) fn judge_unready(&self, ordinal: &OrdinalContext<'_>) -> Vec<Blocker> {
-        let mut blockers = Blockers::default();
-        if ordinal.pod.is_some() && !ordinal.is_ready() {
-            self.check_new_pod(ordinal, &mut blockers);
-            if self.topology.has_role(&ordinal.name) {
-                self.check_remaining_members(ordinal, &mut blockers);
-            }
-            let has_slot = self.topology.slots.iter().any(|slot| slot.reader.as_ref() == Some(&ordinal.name));
-            if !has_slot
-                && role_reset::may_return_as_primary(self.database, self.context, self.engine, self.topology, ordinal)
-            {
-                blockers.add_unknown(FORMER_PRIMARY, "it may be the former primary, and start as a second one");
-            }
+    /// The member of a pod that is not ready counts for the cluster if it responds.
+    fn check_unready(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
+        if ordinal.pod.is_none() {
+            return;
         }
-        [blockers.no, blockers.unknown].concat()
+        self.check_new_pod(ordinal, found);
+        if self.topology.has_role(&ordinal.name) {
+            self.check_remaining_members(ordinal, found);
+        }
+        let has_slot = self.topology.slots.iter().any(|slot| slot.reader.as_ref() == Some(&ordinal.name));
+        if !has_slot && role_reset::may_return_as_primary(self.database, self.context, self.topology, ordinal) {
+            found.push(
+                Rule::FormerPrimary.objection(Unknowable, "it may be the former primary, and start as a second one"),
+            );
+        }
+    }
+
+    /// With fewer than three members, waiting adds no copy and no vote.
+    fn shortage(&self, objection: Objection) -> Objection {
+        let is_shortage = matches!(
+            objection.rule,
+            Rule::LastCopy | Rule::LastReplica | Rule::Quorum | Rule::InSync | Rule::SyncStandby
+        );
+        let lasting = if objection.is_unknown() { Unknowable } else { Permanent };
+        if is_shortage && self.database.replicas() < 3 { Objection { kind: lasting, ..objection } } else { objection }
     }
 
     /// Whether a new pod would start, with the role and the data of this one.
-    fn check_new_pod(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
-        self.check_deletion(ordinal, blockers);
-        self.check_restartable(ordinal, blockers);
+    fn check_new_pod(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
+        self.check_deletion(ordinal, found);
+        self.check_restartable(ordinal, found);
         if self.context.workload.template.containers.iter().any(|container| container.forces_new_cluster) {
-            blockers.add_unknown(
-                "roleReset",
+            found.push(Rule::RoleReset.objection(
+                Unknowable,
                 "its template has a new-cluster option: it may restart without the other members",
-            );
+            ));
         }
         let checks = [role_reset::saved_as_primary, role_reset::risk];
         if let Some(why) =
             checks.iter().find_map(|check| check(self.database, self.context, self.engine, self.topology, ordinal))
         {
-            blockers.add_unknown("roleReset", why);
+            found.push(Rule::RoleReset.objection(Unknowable, why));
         }
-        self.check_data(ordinal, blockers);
+        self.check_data(ordinal, found);
     }
 
     fn member(&self, ordinal: &OrdinalContext<'_>) -> Option<&Member> {
@@ -120,47 +107,47 @@ impl SafetyCheck<'_, '_> {
     }
 
     /// A primary is never safe to stop: its data may be ahead of all others.
-    fn check_primary(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
+    fn check_primary(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
         match self.member(ordinal).and_then(|member| member.role.value()) {
             Some(Role::Primary) if matches!(self.replication.leadership, Leadership::Several(_)) => {
-                blockers.add_unsafe("primary", "one of several primaries: its writes may exist nowhere else");
+                found.push(Rule::TwoPrimaries.permanent("one of several primaries: its writes may exist nowhere else"));
             }
             Some(Role::Primary) => {
-                blockers.add_unsafe("primary", "primary: writes stop until another member is promoted");
+                found.push(Rule::Primary.permanent("primary: writes stop until another member is promoted"));
             }
             Some(Role::StandbyLeader) => {
-                blockers.add_unsafe("primary", "standby leader: the other members replicate through it");
+                found.push(Rule::Primary.permanent("standby leader: the other members replicate through it"));
             }
             Some(Role::Peer | Role::Detached | Role::Replica) | None => {}
         }
     }
 
-    fn check_deletion(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
+    fn check_deletion(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
         if self.context.workload.meta.deleting.is_some() {
-            blockers.add_unsafe("deleting", "the StatefulSet is being deleted: the pod is not recreated");
+            found.push(Rule::Deleting.permanent("the StatefulSet is being deleted: the pod is not recreated"));
         }
         for pvc in &ordinal.claims {
             if pvc.claim.is_some_and(|claim| claim.meta.deleting.is_some()) {
-                blockers.add_unsafe("claim", format!("pvc/{} is terminating: it is deleted with the pod", pvc.name));
+                found.push(
+                    Rule::Claim.permanent(format!("pvc/{} is terminating: it is deleted with the pod", pvc.name)),
+                );
             } else if pvc.claim.is_some_and(|claim| claim.phase == "Lost") {
-                blockers.add_unsafe("claim", format!("pvc/{} is Lost: the pod could not mount it again", pvc.name));
+                found
+                    .push(Rule::Claim.permanent(format!("pvc/{} is Lost: the pod could not mount it again", pvc.name)));
             }
         }
     }
 
     /// Whether the pod would start again: created, scheduled and ready.
-    fn check_restartable(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
+    fn check_restartable(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
         if self.context.workload.pod_management == PodManagement::OrderedReady && ordinal.wanted {
             let lower =
                 self.context.desired_ordinals().find(|lower| lower.ordinal < ordinal.ordinal && !lower.is_ready());
             if let Some(lower) = lower {
-                blockers.add_unsafe(
-                    "lowerOrdinals",
-                    format!(
-                        "{} is not ready: with OrderedReady, {} is not recreated until it is",
-                        lower.name, ordinal.name
-                    ),
-                );
+                found.push(Rule::LowerOrdinals.transient(format!(
+                    "{} is not ready: with OrderedReady, {} is not recreated until it is",
+                    lower.name, ordinal.name
+                )));
             }
         }
         for volume in ordinal.claims.iter().filter_map(|pvc| pvc.volume) {
@@ -173,63 +160,65 @@ impl SafetyCheck<'_, '_> {
                 NodeAccess::NotReady(_) => "is NotReady",
                 NodeAccess::Cordoned(_) => "is cordoned",
             };
-            blockers.add_unsafe(
-                "node",
-                format!("the node that its volume is pinned to {why}: the pod could not start again"),
+            found.push(
+                Rule::Node
+                    .permanent(format!("the node that its volume is pinned to {why}: the pod could not start again")),
             );
         }
         if let Rollout::Stuck { pod, .. } = self.rollout {
             let broken = self.context.ordinal_of(pod).is_some_and(|entry| rollout::is_updated(self.context, entry));
             if broken && !rollout::is_updated(self.context, ordinal) {
-                blockers.add_unsafe("rollout", format!("it would restart with the new revision, which fails on {pod}"));
+                found.push(
+                    Rule::Rollout.transient(format!("it would restart with the new revision, which fails on {pod}")),
+                );
             }
         }
     }
 
-    fn check_data(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
+    fn check_data(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
         if ordinal.pod.is_some() && self.data_without_pvc {
-            blockers.add_unsafe("noClaim", "its data is not on a PVC and is deleted with the pod");
+            found.push(Rule::Ephemeral.permanent("its data is not on a PVC and is deleted with the pod"));
         }
         if self.topology.has_unrelated_members(self.context.workload) {
-            blockers.add_unsafe("clusters", "the members report different cluster IDs");
+            found.push(Rule::Clusters.permanent("the members report different cluster IDs"));
         }
         if let Some(behind) = self.topology.findings.iter().find(|finding| finding.code == Code::PrimaryBehind) {
-            blockers.add_unsafe("diverged", behind.summary());
+            found.push(Rule::History.permanent(behind.summary()));
         }
         if let Some(how) = self.replication.divergence_of(&ordinal.name) {
-            blockers.add_unsafe("diverged", format!("it {how}: it may have unreplicated transactions"));
+            found.push(Rule::History.permanent(format!("it {how}: it may have unreplicated transactions")));
         }
     }
 
     /// Whether the remaining members suffice: for every part of the data and every quorum.
-    fn check_remaining_members(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
+    fn check_remaining_members(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
         let role = self.member(ordinal).map(|member| &member.role);
         if let Some(Known::Value(Role::Primary | Role::StandbyLeader)) = role {
             if self.count_other_ready(ordinal) == 0 {
-                blockers.add_unsafe("lastCopy", "no other member is ready");
+                found.push(self.shortage(Rule::LastCopy.transient("no other member is ready")));
             }
             return;
         }
-        if !self.has_available_primary(blockers) {
+        if !self.has_available_primary(ordinal, found) {
             return;
         }
         match role {
             Some(Known::Value(role)) => {
-                self.check_terminating_peers(*role, blockers);
-                for blocker in engine::blockers(self.topology, &ordinal.name) {
-                    match blocker.why {
-                        Known::Value(why) => blockers.add_unsafe(blocker.code, why),
-                        Known::Unknown(why) => blockers.add_unknown(blocker.code, why),
-                    }
+                self.check_terminating_peers(*role, found);
+                for one in engine::blockers(self.topology, &ordinal.name) {
+                    // Without a replica, the primary still serves all data.
+                    let rule =
+                        if one.rule == Rule::LastCopy && *role == Role::Replica { Rule::LastReplica } else { one.rule };
+                    found.push(self.shortage(one.under(rule)));
                 }
             }
-            Some(Known::Unknown(why)) => self.check_ready_quorum(ordinal, why, blockers),
-            None => self.check_ready_quorum(ordinal, "not a member of the cluster", blockers),
+            Some(Known::Unknown(why)) => self.check_ready_quorum(ordinal, why, found),
+            None => self.check_ready_quorum(ordinal, "not a member of the cluster", found),
         }
     }
 
     /// A terminating member still responds, so the engine counts it as a copy and a voter.
-    fn check_terminating_peers(&self, role: Role, blockers: &mut Blockers) {
+    fn check_terminating_peers(&self, role: Role, found: &mut Vec<Objection>) {
         let has_quorum = role == Role::Peer || self.topology.parts.iter().any(|part| part.needs == Needs::Quorum);
         let is_counted = |other: &&OrdinalContext<'_>| {
             let role = self.member(other).and_then(|member| member.role.value());
@@ -237,26 +226,31 @@ impl SafetyCheck<'_, '_> {
         };
         if let Some(other) = self.database.ordinals().find(is_counted).filter(|_| has_quorum && role != Role::Detached)
         {
-            blockers.add_unsafe("memberDown", format!("{} is terminating", other.name));
+            found.push(Rule::MemberDown.transient(format!("{} is terminating", other.name)));
         }
     }
 
-    /// Whether a primary is available. If not, adds a blocker: this member may have to be promoted.
-    fn has_available_primary(&self, blockers: &mut Blockers) -> bool {
+    /// Whether a primary is available. If not, adds an objection: this member may have to be promoted.
+    fn has_available_primary(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) -> bool {
         match &self.replication.leadership {
-            Leadership::Several(_) => blockers.add_unsafe("twoPrimaries", "several primaries: each copy may be needed"),
-            Leadership::None => blockers.add_unsafe("noPrimary", "there is no primary: this may be the newest copy"),
+            Leadership::Several(_) => {
+                found.push(Rule::TwoPrimaries.transient("several primaries: each copy may be needed"))
+            }
+            Leadership::None => {
+                found.push(Rule::NoPrimary.transient("there is no primary: this may be the newest copy"))
+            }
             Leadership::NoneKnown(unknown) if unknown.iter().any(|member| self.is_ready(member)) => {
-                blockers.add_unknown("noPrimary", "it is unknown which member is the primary");
+                found.push(Rule::NoPrimary.unknown("it is unknown which member is the primary"));
                 return true;
             }
             Leadership::NoneKnown(_) => {
-                blockers.add_unsafe("noPrimary", "there is no known primary: this may be the newest copy");
+                found.push(Rule::NoPrimary.transient("there is no known primary: this may be the newest copy"));
             }
             Leadership::One(leader) if !self.is_ready(leader) => {
-                blockers.add_unsafe(
-                    "noPrimary",
-                    format!("primary {} is not ready: this member may have to be promoted", leader.pod),
+                // A member that is not ready may be so for the same reason as its primary.
+                let rule = if ordinal.is_ready() { Rule::NoPrimary } else { Rule::PrimaryUnready };
+                found.push(
+                    rule.transient(format!("primary {} is not ready: this member may have to be promoted", leader.pod)),
                 );
             }
             Leadership::Unknown | Leadership::One(_) | Leadership::Peers | Leadership::External => return true,
@@ -269,16 +263,25 @@ impl SafetyCheck<'_, '_> {
     }
 
     /// Without roles, a quorum of ready pods is required, but does not prove that the member is safe to stop.
-    fn check_ready_quorum(&self, ordinal: &OrdinalContext<'_>, why: &str, blockers: &mut Blockers) {
+    fn check_ready_quorum(&self, ordinal: &OrdinalContext<'_>, why: &str, found: &mut Vec<Objection>) {
         let remaining = self.count_other_ready(ordinal);
         let desired = self.database.replicas();
         if remaining == 0 {
-            blockers.add_unsafe("lastCopy", "no other member is ready");
+            found.push(self.shortage(Rule::LastCopy.transient("no other member is ready")));
         } else if remaining * 2 <= desired {
-            blockers
-                .add_unsafe("quorum", format!("only {remaining} of {desired} members would remain ready: no quorum"));
+            found.push(self.shortage(
+                Rule::Quorum.transient(format!("only {remaining} of {desired} members would remain ready: no quorum")),
+            ));
         }
-        blockers.add_unknown("roleUnknown", format!("cluster role unknown ({why})"));
+        let measured = format!("cluster role unknown ({why})");
+        found.push(if engine::by_name(self.engine).is_some_and(Engine::is_generic) {
+            Rule::RoleUnconfirmed.objection(Unknowable, measured)
+        } else if self.topology.has_manual_roles() && self.topology.primaries().count() == 1 {
+            // A replica that rejects the password of the probe may need a restart.
+            Rule::RoleUnconfirmed.unknown(measured)
+        } else {
+            Rule::RoleUnknown.unknown(measured)
+        });
     }
 
     fn is_ready(&self, member: &Member) -> bool {
@@ -286,16 +289,14 @@ impl SafetyCheck<'_, '_> {
     }
 }
 
-/// Adds the reason if the pod is down already.
-fn is_down(ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) -> bool {
+fn check_down(ordinal: &OrdinalContext<'_>) -> Option<Objection> {
     let why = match &ordinal.state {
-        PodState::Ready | PodState::Unknown(_) => return false,
+        PodState::Ready | PodState::Unknown(_) => return None,
         PodState::Missing if ordinal.foreign.is_some() => "the pod of that name has another controller".to_owned(),
         PodState::Missing => "the pod does not exist".to_owned(),
         PodState::Terminating => "it is already terminating".to_owned(),
         // The same text as for READY, so that both share one note.
         PodState::NotReady(why) | PodState::Pending(why) | PodState::Failed(why) => why.clone(),
     };
-    blockers.add_unsafe("alreadyDown", why);
-    true
+    Some(Rule::AlreadyDown.transient(why))
 }

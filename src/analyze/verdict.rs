@@ -62,6 +62,8 @@ fn why_none(rows: &[&Row]) -> String {
         Safe::Unknown(blockers) => blockers.first(),
         Safe::Yes | Safe::No(_) => None,
     });
-    unknown
-        .map_or_else(|| NONE_SAFE.to_owned(), |blocker| format!("unknown which pods are safe to stop: {}", blocker.why))
+    unknown.map_or_else(
+        || NONE_SAFE.to_owned(),
+        |blocker| format!("unknown which pods are safe to stop: {}", blocker.measured),
+    )
 }

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
 use super::index::selects_labels;
-
 use super::role_reset;
 use crate::model::{Code, Role, Service, Severity, Topology, WRITES_ANNOTATION};
 use crate::phrase;
@@ -45,15 +44,14 @@ pub(super) fn find(
     // A promotion moves the Service first.
     if let Some(primary) = primary.filter(|_| !context.has_run()) {
         findings.add_optional(
-            find_former_primary(database, context, engine, topology, primary)
-                .or_else(|| find_unrouted(context, primary)),
+            find_former_primary(database, context, topology, primary).or_else(|| find_unrouted(context, primary)),
         );
     } else if let Some(primary) = primary.filter(|_| !context.has_active_run()) {
         findings.add_optional(find_unrouted(context, primary));
     }
     let has_led_to_primary = |service: &Service, replica: &OrdinalContext<'_>| {
         primary.is_some_and(|primary| was_route(database, context, service, replica, primary))
-            && role_reset::has_manual_roles(database, engine, topology)
+            && topology.has_manual_roles()
     };
     let mut services = BTreeSet::new();
     for ordinal in replicas(context, topology) {
@@ -119,14 +117,13 @@ fn was_route(
 fn find_former_primary(
     database: &DatabaseContext<'_>,
     context: &SetContext<'_>,
-    engine: &str,
     topology: &Topology,
     primary: &str,
 ) -> Option<RawFinding> {
     let present = database.ordinal_of(&primary.into())?;
     let selects_former = |service: &&Service| {
         let is_missed = || present.pod.is_some_and(|pod| !selects_labels(service, &pod.meta.labels));
-        let by_label = || is_missed() && role_reset::has_manual_roles(database, engine, topology);
+        let by_label = || is_missed() && topology.has_manual_roles();
         is_for_writes(service) && (service.selector.contains_key(POD_NAME_LABEL) || by_label())
     };
     let down = || context.desired_ordinals().filter(|ordinal| !ordinal.is_ready() && !topology.has_role(&ordinal.name));
@@ -137,7 +134,7 @@ fn find_former_primary(
     let is_first = |one: &&OrdinalContext<'_>| {
         one.ordinal == context.workload.first_ordinal
             && context.ordinal_of(&present.name).is_some()
-            && role_reset::has_manual_roles(database, engine, topology)
+            && topology.has_manual_roles()
     };
     let former = selected.map(|(former, _)| former).or_else(|| down().find(is_first))?;
     let pod = former.name.as_str();

@@ -19,11 +19,11 @@ pub mod snapshot;
 pub mod status;
 
 use clap::Subcommand;
-use clap::builder::{PossibleValue, PossibleValuesParser};
+use clap::builder::PossibleValuesParser;
 
 use crate::cluster::ConnectArgs;
 use crate::failure::Failure;
-use crate::planner::ALLOWED;
+use crate::model::{Allow, Overrides};
 use crate::ui::Ui;
 
 /// The global state of a command.
@@ -43,10 +43,18 @@ fn engine_parser() -> PossibleValuesParser {
     PossibleValuesParser::new(crate::engine::ENGINES.iter().map(|engine| engine.name))
 }
 
-/// Accepts those values of `--allow` that apply to a command.
-fn allowed_parser(overrides: &[&str]) -> PossibleValuesParser {
-    let overrides = ALLOWED.iter().filter(|(word, _)| overrides.contains(word));
-    PossibleValuesParser::new(overrides.map(|(word, help)| PossibleValue::new(*word).help(*help)))
+/// The flag of every command that can be refused.
+#[derive(Clone, Debug, clap::Args)]
+struct AllowArgs {
+    /// Override the safety checks whose refusal names this word; the plan lists what that accepts
+    #[arg(long, value_name = "RISK", value_enum, value_delimiter = ',')]
+    allow: Vec<Allow>,
+}
+
+impl AllowArgs {
+    fn overrides(&self) -> Overrides {
+        Overrides::Given(self.allow.clone())
+    }
 }
 
 /// The subcommands.

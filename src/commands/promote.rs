@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Context;
-use super::change::{Change, not_confirmed, run_id, scope_hint};
+use super::change::{Change, accept, not_confirmed, run_id};
 use super::journal_args::journal_failure;
 use super::namespace_args::parse_single_name;
 use super::plan_input::{PlanArgs, PlanInput, to_timeout};
@@ -13,11 +13,10 @@ use crate::cluster::{Cluster, parse_duration};
 use crate::engine::SwitchoverPath;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{Journals, StoredRuns};
-use crate::model::{NodeName, PodName, Snapshot, Workload, parse_ordinal};
+use crate::model::{NodeName, Objection, PodName, Rule, Snapshot, Workload, parse_ordinal};
 use crate::plan::{Effect, Plan, Step, Timeout, WorkloadRef};
 use crate::planner::{
-    AcceptedLoss, Candidate, OUT_OF_SCOPE, Promote, Refusal, Situation, candidates, measure_data_loss, promote,
-    promoted_set, repair,
+    AcceptedLoss, Candidate, Promote, Refusal, Situation, candidates, measure_data_loss, promote, promoted_set, repair,
 };
 use crate::{collect, view};
 
@@ -54,9 +53,8 @@ pub struct Args {
     /// At the end, test a write through the Service that clients use; no test data remains
     #[arg(long)]
     verify_write: bool,
-    /// Override a safety check
-    #[arg(long, value_name = "CHECK", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
-    allow: Vec<String>,
+    #[command(flatten)]
+    allow: super::AllowArgs,
     /// Maximum replication lag of the member to promote, in bytes
     #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
     max_lag: Size,
@@ -75,26 +73,6 @@ enum WaitForRestart {
     /// Promote as soon as the candidate has all transactions; writes pause for less than a second
     Never,
 }
-
-/// The values of `--allow` that apply to a promotion.
-const OVERRIDES: &[&str] = &[
-    "archive",
-    "diverged",
-    "durability",
-    "empty-primary",
-    "errant",
-    "events",
-    "filters",
-    "gitops",
-    "logical-slots",
-    "node-off",
-    "out-of-scope",
-    "primary-running",
-    "resync",
-    "unknown-role",
-    "unlogged",
-    "unreachable",
-];
 
 /// Parses the accepted data loss.
 fn parse_accepted_loss(text: &str) -> Result<AcceptedLoss, String> {
@@ -131,7 +109,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let request = Promote {
         expected: args.expected_primary.as_deref().map(|word| parse_member(sets, word)).transpose()?,
         last_promoted: runs.last_promoted().cloned(),
-        allowed: args.allow.clone(),
+        overrides: args.allow.overrides(),
         path: match args.wait_for_restart {
             None => SwitchoverPath::Auto,
             Some(WaitForRestart::Always) => SwitchoverPath::Safe,
@@ -152,8 +130,10 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             || Failure::new(FailureKind::Refused, "nothing was changed: the roles have changed; run the command again");
         let build_plan = async || {
             let snapshot = input.read(context, &cluster, &criteria).await?;
-            let plan = command.plan_repair(&snapshot, &runs, &to)?.ok_or_else(changed)?;
-            command.check_scope(&plan, &runs, &journals).await.map(|()| plan)
+            let mut plan = command.plan_repair(&snapshot, &runs, &to)?.ok_or_else(changed)?;
+            let scope = command.check_scope(&plan, &runs, &journals).await?;
+            plan.accepted.extend(accept(&request.overrides, scope)?);
+            Ok(plan)
         };
         return change.plan_and_run(WorkloadRef::of(workload), build_plan).await;
     }
@@ -274,15 +254,16 @@ impl PromoteCommand<'_> {
     }
 
     /// A repair takes the addresses of Services without selector from the journal of an abandoned run.
-    async fn check_scope(&self, plan: &Plan, runs: &StoredRuns, journals: &Journals<'_>) -> Result<(), Failure> {
-        let is_allowed = self.request.allowed.iter().any(|word| word == OUT_OF_SCOPE);
-        let Some(run) = runs.abandoned_promotion().filter(|_| !is_allowed) else { return Ok(()) };
+    async fn check_scope(
+        &self,
+        plan: &Plan,
+        runs: &StoredRuns,
+        journals: &Journals<'_>,
+    ) -> Result<Option<Objection>, Failure> {
+        let Some(run) = runs.abandoned_promotion() else { return Ok(None) };
         let effects = plan.steps.iter().map(|step| &step.effect);
         let stored: Vec<_> = effects.filter(|effect| matches!(effect, Effect::ReplaceEndpoint { .. })).collect();
-        let refusal = self.change.scope_refusal(plan, &stored, run, journals).await?;
-        refusal.map_or(Ok(()), |why| {
-            Err(Failure::new(FailureKind::Refused, format!("nothing was changed: {why}")).hint(scope_hint()))
-        })
+        self.change.check_scope(plan, &stored, run, journals).await
     }
 
     /// Shows the candidates and lets the user choose one; `None` if there is nothing to do.
@@ -365,6 +346,9 @@ fn no_candidate_refusal(situation: &Situation<'_>, found: &[Candidate]) -> Refus
         if !objections.contains(objection) {
             objections.push(objection.clone());
         }
+    }
+    if found.is_empty() {
+        objections.push(Rule::NoReplica.permanent("the database has no replica"));
     }
     Refusal { operation: format!("{}: no member can be promoted", situation.display()), objections }
 }

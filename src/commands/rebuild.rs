@@ -29,27 +29,11 @@ pub struct Args {
     /// Node for the new volumes [default: the node of the member, unless it is down or cordoned]
     #[arg(long, value_name = "NODE")]
     to: Option<String>,
-    /// Override a safety check
-    #[arg(long, value_name = "CHECK", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
-    allow: Vec<String>,
+    #[command(flatten)]
+    allow: super::AllowArgs,
     #[command(flatten)]
     plan: PlanArgs,
 }
-
-/// The values of `--allow` that apply to a rebuild.
-pub(super) const OVERRIDES: &[&str] = &[
-    "autoscaler",
-    "diverged",
-    "downtime",
-    "finalizer",
-    "host-path",
-    "node-off",
-    "on-delete",
-    "operator",
-    "own-writes",
-    "role-reset",
-    "self-join",
-];
 
 /// Rebuilds a member, or deletes its old volumes.
 ///
@@ -67,7 +51,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         request: &Migrate {
             to: args.to.as_deref().map(parse_node),
             strategy: Strategy::Rebuild,
-            allowed: args.allow.clone(),
+            overrides: args.allow.overrides(),
             interactive: !args.plan.change.skips_confirmation(),
             may_stay: true,
             ..Migrate::default()

@@ -6,7 +6,7 @@ use super::Context;
 use super::change::run_id;
 use super::namespace_args::parse_single_name;
 use super::plan_input::{find_workload, to_timeout};
-use super::restart::{OVERRIDES, RollingArgs};
+use super::restart::RollingArgs;
 use crate::cluster::{Cluster, parse_duration};
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Workload, parse_quantity};
@@ -43,9 +43,8 @@ pub struct Args {
     /// New memory of the database container, like --cpu
     #[arg(long, value_name = "REQUEST[:LIMIT]", value_parser = |text: &str| parse_amounts(text, 1e6), conflicts_with_all = VOLUME_FLAGS)]
     memory: Option<Amounts>,
-    /// Override a safety check
-    #[arg(long, value_name = "CHECK", value_delimiter = ',', value_parser = super::allowed_parser(&[OVERRIDES, &["less-memory"]].concat()))]
-    allow: Vec<String>,
+    #[command(flatten)]
+    allow: super::AllowArgs,
     #[command(flatten)]
     rolling: RollingArgs,
 }
@@ -119,7 +118,10 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     if args.size.is_some() {
         let restart_after = args.restart_after.map_or(StorageChange::RESTART_AFTER, to_timeout);
         let storage = StorageChange { restart_after, ..args.template.change(&workload, args.size, None)? };
-        return args.rolling.change_storage((context, cluster), &args.allow, RestartKind::Expansion, storage).await;
+        return args
+            .rolling
+            .change_storage((context, cluster), args.allow.overrides(), RestartKind::Expansion, storage)
+            .await;
     }
     let mut to = Resources::default();
     for (name, (request, limit)) in
@@ -140,7 +142,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         let request = ContainerResize {
             container,
             to: to.clone(),
-            allowed: args.allow.clone(),
+            overrides: args.allow.overrides(),
             step_timeout: step_timeout.map(to_timeout),
         };
         let plan = resize_containers(&situation, &request, &sizes, (run_id(now), now))

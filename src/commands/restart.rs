@@ -14,9 +14,9 @@ use crate::collect::{Diagnostics, Keep, read_diagnostics};
 use crate::execute::{Interrupt, PROBE_TIMEOUT};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::model::{ContainerState, Phase, Pod, Revision, Snapshot, Workload, WorkloadName};
+use crate::model::{Allow, ContainerState, Overrides, Phase, Pod, Revision, Snapshot, Workload, WorkloadName};
 use crate::phrase;
-use crate::plan::{Goal, Plan, RestartKind, Revert, RollingRestart, StorageChange, Timeout, UNVERIFIED, WorkloadRef};
+use crate::plan::{Goal, Plan, RestartKind, Revert, RollingRestart, StorageChange, Timeout, WorkloadRef};
 use crate::planner::{Restart, Situation, select_pods};
 
 /// How many lines of the log of a broken pod are shown, and how many changes of a template.
@@ -72,9 +72,8 @@ pub struct RolloutArgs {
 /// The flags of both commands.
 #[derive(Clone, Debug, clap::Args)]
 struct Args {
-    /// Override a safety check
-    #[arg(long, value_name = "CHECK", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
-    allow: Vec<String>,
+    #[command(flatten)]
+    allow: super::AllowArgs,
     #[command(flatten)]
     rolling: RollingArgs,
 }
@@ -91,28 +90,6 @@ pub(super) struct RollingArgs {
     #[command(flatten)]
     pub(super) plan: PlanArgs,
 }
-
-/// The values of `--allow` that apply to a restart, or to its switchover.
-pub(super) const OVERRIDES: &[&str] = &[
-    "archive",
-    "downgrade",
-    "downtime",
-    "durability",
-    "empty-primary",
-    "ephemeral",
-    "errant",
-    "events",
-    "failed-canary",
-    "filters",
-    "gitops",
-    "logical-slots",
-    "no-replica",
-    "operator",
-    "resync",
-    "role-reset",
-    "unknown-role",
-    "unlogged",
-];
 
 /// Restarts all members of a database, or one.
 ///
@@ -132,7 +109,7 @@ pub async fn restart(args: RestartArgs, context: &Context) -> Result<(), Failure
             None => Ok(rolling),
         }
     };
-    Box::pin(args.args.rolling.start((context, &cluster), &args.args.allow, &name, false, select)).await
+    Box::pin(args.args.rolling.start((context, &cluster), args.args.allow.overrides(), &name, false, select)).await
 }
 
 /// Applies the template of a database to its outdated pods.
@@ -149,7 +126,7 @@ pub async fn rollout(args: RolloutArgs, context: &Context) -> Result<(), Failure
         rolling.pods.retain(|_| !args.hold);
         Ok(rolling)
     };
-    Box::pin(args.args.rolling.start((context, &cluster), &args.args.allow, name, true, select)).await
+    Box::pin(args.args.rolling.start((context, &cluster), args.args.allow.overrides(), name, true, select)).await
 }
 
 /// The revisions of the StatefulSets of a database, or why they cannot be read.
@@ -160,7 +137,7 @@ impl RollingArgs {
     pub(super) async fn change_storage(
         &self,
         environment: (&Context, &Cluster),
-        allowed: &[String],
+        overrides: Overrides,
         kind: RestartKind,
         storage: StorageChange,
     ) -> Result<(), Failure> {
@@ -168,14 +145,14 @@ impl RollingArgs {
         let select = |situation: &Situation<'_>, _: &Revisions| {
             Ok(RollingRestart { storage: Some(storage), ..select_pods(situation, kind, None, None) })
         };
-        Box::pin(self.start(environment, allowed, name, false, select)).await
+        Box::pin(self.start(environment, overrides, name, false, select)).await
     }
 
     /// Reads the database, lets `select` choose the pods, and replaces them.
     async fn start(
         &self,
         (context, cluster): (&Context, &Cluster),
-        allowed: &[String],
+        overrides: Overrides,
         name: &WorkloadName,
         is_rollout: bool,
         select: impl FnOnce(&Situation<'_>, &Revisions) -> Result<RollingRestart, Failure>,
@@ -202,7 +179,7 @@ impl RollingArgs {
                 rolling.last_promoted = Some(to.clone());
             }
         }
-        let restart = Restart { rolling, allowed: allowed.to_vec() };
+        let restart = Restart { rolling, overrides };
         let mut findings = broken_pods(cluster, &situation, &snapshot).await;
         findings.extend(changes.into_iter().map(|(text, _)| text));
         let rolling = Rolling { change, input, criteria, restart, interrupt: &Interrupt::default() };
@@ -217,11 +194,11 @@ impl RollingArgs {
 pub(super) async fn resume(
     change: &Change<'_>,
     (plan, rolling): (&Plan, &RollingRestart),
-    further_overrides: &[String],
+    further_overrides: &[Allow],
     journals: &mut Journals<'_>,
     interrupt: &Interrupt,
 ) -> Result<(), Failure> {
-    let change = &Change { unverified: plan.is_unverified(), probe_timeout: plan.probe_timeout, ..*change };
+    let change = &Change { unverified: plan.unverified, probe_timeout: plan.probe_timeout, ..*change };
     let probe_timeout = plan.probe_timeout.map_or(PROBE_TIMEOUT, Timeout::duration);
     let name = rolling.storage.as_ref().map_or(&plan.workload.name, |storage| &storage.set).clone();
     if plan.statefulsets().all(|set| set.name != name) {
@@ -236,8 +213,8 @@ pub(super) async fn resume(
         usage: true,
     };
     let criteria = &Criteria { max_lag_bytes: plan.max_lag_bytes, engine: Some(plan.engine.clone()) };
-    let allowed = plan.overrides.iter().chain(further_overrides).filter(|word| *word != UNVERIFIED).cloned().collect();
-    let restart = Restart { rolling: rolling.clone(), allowed };
+    let words = plan.accepted.iter().filter_map(|one| one.rule.allow()).chain(further_overrides.iter().copied());
+    let restart = Restart { rolling: rolling.clone(), overrides: Overrides::Given(words.collect()) };
     let snapshot = input.read(change.context, change.cluster, criteria).await?;
     Box::pin(Rolling { change, input, criteria, restart, interrupt }.run(snapshot, Vec::new(), journals)).await
 }

@@ -10,12 +10,12 @@ use crate::collect::read_statefulsets;
 use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{self, JournalLocation, Journals, StoredRun, StoredRuns};
+use crate::model::Rule;
 use crate::phrase::{self, kubectl};
-use crate::plan::{CURRENT_VOLUME, Goal, NEW_VOLUME, OLD_VOLUME, Run, RunStatus, Stage, WorkloadRef};
-use crate::planner::{OUT_OF_SCOPE, UNKNOWN_ROLE};
+use crate::plan::{Goal, Run, RunStatus, Stage, VolumeChoice, WorkloadRef};
 use crate::ui::{Ui, Written};
-use crate::view::plan::Detail;
-use crate::view::{Layout, Screen, history, plan};
+use crate::view::plan::{self, Detail};
+use crate::view::{Layout, Screen, history};
 
 /// Arguments of `resume` and `undo`.
 #[derive(Clone, Debug, clap::Args)]
@@ -26,6 +26,9 @@ pub struct Args {
     /// ID of the run [default: the latest run that can be resumed or undone]
     #[arg(long, value_name = "ID")]
     run: Option<String>,
+    /// Volume on which a migrated member continues, if it may have written to more than one
+    #[arg(long, value_enum, value_name = "old|new|current")]
+    volume: Option<VolumeChoice>,
     #[command(flatten)]
     change: ChangeArgs,
 }
@@ -42,10 +45,8 @@ pub struct Args {
   # Continue a run whose process has died, without waiting for its lock to expire
   kubectl stateful resume db --take-over")]
 pub struct ResumeArgs {
-    /// Override a safety check of an interrupted run or undo, or of the remaining actions of a restart
-    #[arg(long, value_name = "CHECK", value_delimiter = ',',
-          value_parser = super::allowed_parser(&[&[CURRENT_VOLUME, NEW_VOLUME, OLD_VOLUME, OUT_OF_SCOPE], super::restart::OVERRIDES].concat()))]
-    allow: Vec<String>,
+    #[command(flatten)]
+    allow: super::AllowArgs,
     #[command(flatten)]
     args: Args,
 }
@@ -63,11 +64,10 @@ pub struct ResumeArgs {
   kubectl stateful undo db --abandon")]
 pub struct UndoArgs {
     /// Abandon an unfinished run or undo: skip its remaining steps, and keep the changes made so far
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = ["allow", "volume"])]
     abandon: bool,
-    /// Override a safety check
-    #[arg(long, value_name = "CHECK", conflicts_with = "abandon", value_parser = super::allowed_parser(&[CURRENT_VOLUME, OLD_VOLUME, OUT_OF_SCOPE, "stale-data", UNKNOWN_ROLE]))]
-    allow: Vec<String>,
+    #[command(flatten)]
+    allow: super::AllowArgs,
     #[command(flatten)]
     args: Args,
 }
@@ -118,16 +118,21 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
     let mut run = select_run(&context.ui, &mut journals, args.run.as_deref(), "continued", can_continue).await?;
     change.require_named(&run, args.run.is_some(), &journals)?;
     // A migrated member may have started on its new volumes since the undo was interrupted: then the migration itself continues.
-    if run.plan.stage(Stage::SwapBack).is_some() && change.applies_changes() && allow.is_empty() && args.run.is_none() {
+    if run.plan.stage(Stage::SwapBack).is_some()
+        && change.applies_changes()
+        && allow.allow.is_empty()
+        && args.volume.is_none()
+        && args.run.is_none()
+    {
         Box::pin(change.close_if_too_late(&run.plan, &journals)).await;
         run = select_run(&context.ui, &mut journals, None, "continued", Run::is_unfinished).await?;
         change.require_named(&run, false, &journals)?;
     }
     let image = run.plan.part_of.as_ref().and_then(|rolling| rolling.storage.as_ref()?.copy.image.as_ref());
-    let is_trusted = journals.is_own(&run) || allow.iter().any(|word| word == OUT_OF_SCOPE);
+    let is_trusted = journals.is_own(&run) || allow.overrides().allows(Rule::Journal);
     let interrupt = &Interrupt::default();
     if run.is_unfinished() {
-        Box::pin(change.resume(&run, &allow, &journals, interrupt)).await?;
+        Box::pin(change.resume(&run, (&allow.overrides(), args.volume), &journals, interrupt)).await?;
     }
     let continues = !run.is_unfinished() || change.applies_changes() && !matches!(run.plan.goal, Goal::Undo { .. });
     match run.plan.part_of.as_ref().filter(|_| continues) {
@@ -142,7 +147,8 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
             let hint =
                 format!("the {} is only partly done; before any other change, you can {resume}", rolling.kind.noun());
             let result =
-                Box::pin(super::restart::resume(&change, (&run.plan, rolling), &allow, &mut journals, interrupt)).await;
+                Box::pin(super::restart::resume(&change, (&run.plan, rolling), &allow.allow, &mut journals, interrupt))
+                    .await;
             // A refusal has its own way out in its details.
             let is_declined = |failure: &Failure| failure.kind == FailureKind::Refused && failure.details.is_empty();
             result.map_err(|failure| if is_declined(&failure) { failure.hint(hint) } else { failure })
@@ -200,7 +206,7 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
         ));
     }
     change.require_named(&run, args.run.is_some(), &journals)?;
-    change.undo(&run, allow, &journals).await
+    change.undo(&run, (&allow.overrides(), args.volume), &journals).await
 }
 
 /// Lists runs, or shows one.

@@ -44,9 +44,8 @@ pub struct Args {
     /// Delete the PVCs of the removed pods; asks for the name of each, unless --yes is given
     #[arg(long)]
     delete_pvcs: bool,
-    /// Override a safety check
-    #[arg(long, value_name = "CHECK", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
-    allow: Vec<String>,
+    #[command(flatten)]
+    allow: super::AllowArgs,
     /// Maximum lag at which a remaining replica counts as up to date, in bytes
     #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
     max_lag: Size,
@@ -59,24 +58,6 @@ pub struct Args {
     #[command(flatten)]
     plan: PlanArgs,
 }
-
-/// The values of `--allow` that apply to scaling down.
-const OVERRIDES: &[&str] = &[
-    "autoscaler",
-    "diverged",
-    "ephemeral",
-    "few-masters",
-    "free-space",
-    "gitops",
-    "lag",
-    "no-drain",
-    "no-replica",
-    "pdb",
-    "quorum",
-    "sentinels",
-    "unknown-role",
-    "unknown-seeds",
-];
 
 /// Parses a number of bytes per second. With 0, no data would ever move.
 fn parse_rate(text: &str) -> Result<u64, String> {
@@ -103,7 +84,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         to,
         to_zero: args.to_zero,
         delete_pvcs: args.delete_pvcs,
-        allowed: args.allow.clone(),
+        overrides: args.allow.overrides(),
         step_timeout: args.step_timeout.map(to_timeout),
         throttle: args.throttle,
     };

@@ -9,7 +9,7 @@ use super::plan_input::{PlanArgs, find_workload, to_timeout};
 use super::status::Size;
 use crate::analyze::DEFAULT_MAX_LAG_BYTES;
 use crate::cluster::{Cluster, parse_duration};
-use crate::engine::{self, SELF_JOIN};
+use crate::engine;
 use crate::failure::{Failure, FailureKind};
 use crate::model::Pod;
 use crate::plan::WorkloadRef;
@@ -39,9 +39,8 @@ pub struct Args {
     /// Delete the orphaned PVCs of the added pods, which then start empty; asks for the name of each, unless --yes is given
     #[arg(long)]
     delete_pvcs: bool,
-    /// Override a safety check
-    #[arg(long, value_name = "CHECK", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
-    allow: Vec<String>,
+    #[command(flatten)]
+    allow: super::AllowArgs,
     /// Maximum lag at which a new replica counts as in sync, in bytes
     #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
     max_lag: Size,
@@ -51,9 +50,6 @@ pub struct Args {
     #[command(flatten)]
     plan: PlanArgs,
 }
-
-/// The values of `--allow` that apply to scaling up.
-const OVERRIDES: &[&str] = &["autoscaler", "diverged", "gitops", "old-data", "own-writes", SELF_JOIN];
 
 /// The most members that one run adds: its journal is limited to 1 MiB.
 const MAX_ADDED: u32 = 50;
@@ -97,8 +93,8 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             Some(server) => cluster.launch_settings(&workload_ref, server.as_str()).await?,
             None => Vec::new(),
         };
-        let (allowed, step_timeout) = (args.allow.clone(), args.step_timeout.map(to_timeout));
-        let request = ScaleUp { to, delete_pvcs: args.delete_pvcs, allowed, step_timeout, launch_settings };
+        let (overrides, step_timeout) = (args.allow.overrides(), args.step_timeout.map(to_timeout));
+        let request = ScaleUp { to, delete_pvcs: args.delete_pvcs, overrides, step_timeout, launch_settings };
         let now = (context.now)();
         scale_up(&input.situation(&snapshot, &criteria)?, &request, run_id(now), now).map_err(|mut refusal| {
             // Most engines need this flag, so it is named with the other reasons and not after them.

@@ -1,14 +1,10 @@
 //! Addition of a member: the types that engines share, and how the members of each engine join their cluster.
 
-use super::mysql;
 use super::voting_group::non_member_finding;
-use super::{Engine, MemberServer, ProbeAnswers, etcd, postgres};
-use crate::model::{ClaimPolicy, Code, Finding, Pod, PodName, Severity, Workload};
+use super::{Engine, MemberServer, ProbeAnswers, etcd, mysql, postgres};
+use crate::model::{ClaimPolicy, Code, Finding, Objection, Pod, PodName, Rule, Severity, Workload};
 use crate::phrase::kubectl;
-use crate::plan::{Objection, ObjectionKind, Step};
-
-/// The override for a pod template that may not add its member to the cluster.
-pub const SELF_JOIN: &str = "self-join";
+use crate::plan::Step;
 
 /// The addition of a member.
 pub struct AdditionRequest<'a> {
@@ -92,7 +88,7 @@ pub fn addition(engine: &Engine, answers: &ProbeAnswers<'_>, request: &AdditionR
         }
         "minio" => {
             let measured = "a server pool of MinIO cannot grow";
-            let objection = Objection::new("fixedSize", ObjectionKind::Permanent, measured, "its size is fixed");
+            let objection = Rule::Unsupported.permanent(measured).limit("its size is fixed");
             unknown.refuse(objection.hint("add another server pool instead"))
         }
         _ if lists_only_pods && STALE_AFTER_REMOVAL.contains(&name) => {

@@ -8,11 +8,11 @@ use serde_json::Value;
 
 use super::answer::one_line;
 use super::fingerprint::Fingerprint;
-use super::peers::{self, Peer, PeerObjection};
+use super::peers::{self, Peer};
 use super::script::single_probe;
 use super::sections::Sections;
 use super::{Engine, RemovalMethod, Resync};
-use crate::model::{Known, Needs, Part, PartCopy, Pod, ProbeOutput, Topology};
+use crate::model::{Known, Needs, Objection, Part, PartCopy, Pod, ProbeOutput, Rule, Topology};
 use crate::phrase::{count, few};
 
 /// How a workload is recognised as ClickHouse.
@@ -165,27 +165,27 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
 }
 
 /// Objects to tables that are not replicated, or whose other replicas are unknown.
-fn objections(tables: Result<Vec<Table>, String>, local: Result<usize, String>) -> Vec<PeerObjection> {
+fn objections(tables: Result<Vec<Table>, String>, local: Result<usize, String>) -> Vec<Objection> {
     let mut found = Vec::new();
     match tables {
         Ok(tables) => {
             let names: Vec<String> = tables.iter().filter(|table| !table.is_writable()).map(Table::path).collect();
             let why = || format!("{} read-only on this server: other replicas are unknown", few(&names));
-            found.extend((!names.is_empty()).then(|| ("readOnly", Known::Value(why()))));
+            found.extend((!names.is_empty()).then(|| Rule::Health.transient(why())));
         }
-        Err(why) => found.push(("lastCopy", Known::unknown(format!("replicas are unknown ({why})")))),
+        Err(why) => found.push(Rule::LastCopy.unknown(format!("replicas are unknown ({why})"))),
     }
     match local {
         Ok(0) => {}
         Ok(number_local) => {
-            found.push((
-                "lastCopy",
-                Known::Value(format!("{} on this server", count(number_local, "unreplicated table"))),
-            ));
+            found.push(
+                Rule::LastCopy
+                    .for_now(Known::Value(format!("{} on this server", count(number_local, "unreplicated table")))),
+            );
         }
         Err(why) => {
             let why = format!("it is unknown which tables exist only here ({why})");
-            found.push(("lastCopy", Known::unknown(why)));
+            found.push(Rule::LastCopy.unknown(why));
         }
     }
     found
@@ -223,7 +223,7 @@ mod tests {
             blockers_for("documented/system-replicas-healthy", "2"),
             ["lastCopy: 2 unreplicated tables on this server"]
         );
-        let readonly = "readOnly: metrics.events read-only on this server: other replicas are unknown";
+        let readonly = "health: metrics.events read-only on this server: other replicas are unknown";
         assert_eq!(blockers_for("chdb-26.11.1/system-replicas-readonly", "0"), [readonly]);
         assert_eq!(
             blockers_for("documented/system-replicas-healthy", "?"),

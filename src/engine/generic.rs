@@ -5,9 +5,9 @@ use super::fingerprint::Recognition;
 use super::removal::no_checks;
 use super::{Engine, ProbeAnswers, Removal, RemovalMethod, RemovalRequest, answer, hooks};
 use crate::model::{
-    ContainerName, Known, Lag, Member, Part, PartCopy, Pod, Probe, ProbeOutput, Role, Topology, Workload,
+    ContainerName, Known, Lag, Member, Part, PartCopy, Pod, Probe, ProbeOutput, Role, Rule, Topology, Workload,
 };
-use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Step, Timeout, Undo, When};
 
 /// Labels in which operators and sidecars publish a member's role.
 const ROLE_LABELS: &[&str] = &[
@@ -128,7 +128,7 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
     if let Some(why) = invalid.first() {
         let rule = "a hook must be a command as a JSON array: [\"sh\", \"-c\", \"...\"]";
         return Removal {
-            objections: vec![Objection::new("hook", ObjectionKind::Permanent, (*why).clone(), rule)],
+            objections: vec![Rule::Unsupported.permanent((*why).clone()).limit(rule)],
             ..Removal::default()
         };
     }
@@ -139,10 +139,7 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
     if container_unknown {
         let measured = "it is unknown in which container to run the hook";
         let rule = "set annotation kubectl-stateful.io/container, or pass --container";
-        return Removal {
-            objections: vec![Objection::new("hook", ObjectionKind::Unknown, measured, rule)],
-            ..Removal::default()
-        };
+        return Removal { objections: vec![Rule::Unsupported.unknown(measured).limit(rule)], ..Removal::default() };
     }
     let undo = match undo_hook.and_then(Result::ok).zip(request.any_remaining_pod()) {
         Some((argv, (pod, container))) => {

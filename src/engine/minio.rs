@@ -4,11 +4,11 @@
 //! `tests/data/minio` was recorded from a pool of four servers.
 
 use super::fingerprint::Fingerprint;
-use super::peers::{self, Peer, PeerObjection};
+use super::peers::{self, Peer};
 use super::script::single_probe;
 use super::sections::Sections;
 use super::{Engine, RemovalMethod, Resync};
-use crate::model::{Known, Pod, ProbeOutput, Topology};
+use crate::model::{Known, Objection, Pod, ProbeOutput, Rule, Topology};
 
 /// How a workload is recognised as MinIO.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -76,14 +76,14 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
 }
 
 /// The server reports whether the others have a quorum without it.
-fn objections(code: Result<&str, String>) -> Vec<PeerObjection> {
+fn objections(code: Result<&str, String>) -> Vec<Objection> {
     let why = match code {
         Ok("200") => return Vec::new(),
         Ok("412" | "503") => Known::Value("some objects would lose their quorum".to_owned()),
         Ok(other) => Known::unknown(format!("it is unknown whether a quorum would remain (HTTP {other})")),
         Err(why) => Known::unknown(format!("it is unknown whether a quorum would remain ({why})")),
     };
-    vec![("quorum", why)]
+    vec![Rule::Quorum.for_now(why)]
 }
 
 #[cfg(test)]

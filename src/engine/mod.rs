@@ -3,8 +3,8 @@
 //! An engine does no I/O. It returns the commands to run in a container ([`Engine::probes`]) and parses their output ([`Engine::read`]).
 //! A new engine needs one module here and one entry in the list below.
 
-use crate::model::{ContainerName, Pod, PodName, Probe, ProbeOutput, Recognised, Topology, Workload};
-use crate::plan::{EngineCheck, Step, Verdict};
+use crate::model::{ContainerName, Pod, PodName, Probe, ProbeOutput, Recognised, Topology, Verdict, Workload};
+use crate::plan::{EngineCheck, Step};
 use fingerprint::Recognition;
 use removal::RemovalMethod;
 
@@ -46,15 +46,15 @@ mod yugabytedb;
 mod zookeeper;
 
 pub use addition::{
-    Addition, AdditionRequest, OldVolume, SELF_JOIN, addition, addition_note, has_full_copies, is_addition_verified,
-    join_risk, needs_launch_settings,
+    Addition, AdditionRequest, OldVolume, addition, addition_note, has_full_copies, is_addition_verified, join_risk,
+    needs_launch_settings,
 };
 pub use etcd::{member_id_query, with_member_id};
 pub use hooks::{hook_argv, is_hook, remove_probe_hooks};
 pub use operation::{argv, hosts, is_cleanup, is_pipe};
 pub use promotion::{
-    DataLoss, FailedPrimary, MemberServer, OTHER_MANAGER, OldPrimary, Promoter, Promotion, PromotionRequest, Redirect,
-    Rejoin, RepairRequest, SwitchoverPath,
+    DataLoss, FailedPrimary, MemberServer, OldPrimary, Promoter, Promotion, PromotionRequest, Redirect, Rejoin,
+    RepairRequest, SwitchoverPath,
 };
 pub use rebuild::{Rebuild, RebuildRequest, is_rebuild_verified};
 pub use redact::redact;
@@ -153,6 +153,11 @@ impl Engine {
         resync: Resync::Never("it is unknown whether an empty member resyncs from the others"),
     };
 
+    /// Whether it stands for a system that is not known, and so has no way to query roles.
+    pub fn is_generic(&self) -> bool {
+        self.name == Self::UNKNOWN.name
+    }
+
     /// Returns the evidence that the workload runs this engine, such as "image postgres:15".
     pub fn recognise(&self, workload: &Workload) -> Option<String> {
         self.recognition.recognise(workload)
@@ -195,7 +200,7 @@ impl Engine {
             RemovalMethod::Steps(plan, _) => plan(answers, request),
         };
         for objection in removal::check_other_server(answers, request) {
-            if planned.objections.iter().all(|own| own.code != objection.code) {
+            if planned.objections.iter().all(|own| own.rule != objection.rule) {
                 planned.objections.push(objection);
             }
         }

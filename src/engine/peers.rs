@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::model::{
-    Code, Finding, Known, Member, MemberBlocker, Part, Pod, ProbeOutput, Role, Sessions, Severity, Topology,
+    Code, Finding, Known, Member, Objection, Part, Pod, ProbeOutput, Role, Rule, Sessions, Severity, Topology,
 };
 
 /// The state of one member.
@@ -25,7 +25,7 @@ pub(super) struct Peer {
     /// The parts of which it has a copy, as it reports them.
     pub(super) parts: Vec<Part>,
     /// Other reasons not to take it down.
-    pub(super) objections: Vec<PeerObjection>,
+    pub(super) objections: Vec<Objection>,
 }
 
 impl Peer {
@@ -45,19 +45,15 @@ impl Peer {
     }
 }
 
-/// A stable code, and the reason; unknown if a value needed for the decision is unknown.
-pub(super) type PeerObjection = (&'static str, Known<String>);
-
 /// Builds the topology from the state of each member.
 pub(super) fn topology(pods: &[&Pod], read: impl Fn(&Pod) -> Result<Peer, String>) -> Topology {
     let members: Vec<(&Pod, Result<Peer, String>)> = pods.iter().map(|pod| (*pod, read(pod))).collect();
     let known = || members.iter().filter_map(|(pod, member)| Some((*pod, member.as_ref().ok()?)));
-    let objection = |pod: &Pod, (code, why): &PeerObjection| MemberBlocker { pod: pod.name(), code, why: why.clone() };
     Topology {
         version: version(&members),
         parts: known().flat_map(|(_, peer)| peer.parts.iter().cloned()).collect(),
         objections: known()
-            .flat_map(|(pod, peer)| peer.objections.iter().map(move |why| objection(pod, why)))
+            .flat_map(|(pod, peer)| peer.objections.iter().map(move |one| one.clone().about(pod.name())))
             .collect(),
         findings: known().filter(|(_, peer)| !peer.serves).map(|(pod, peer)| outside_cluster(pod, peer)).collect(),
         members: members.iter().map(|(pod, peer)| member(pod, peer)).collect(),
@@ -67,14 +63,14 @@ pub(super) fn topology(pods: &[&Pod], read: impl Fn(&Pod) -> Result<Peer, String
 
 /// Adds an objection to all other members for each member that was queried and did not respond: the others may take a minute to report it
 /// as down.
-pub(super) fn unresponsive_peers(members: &[Member], outputs: &[&ProbeOutput]) -> Vec<MemberBlocker> {
+pub(super) fn unresponsive_peers(members: &[Member], outputs: &[&ProbeOutput]) -> Vec<Objection> {
     let was_probed = |peer: &&Member| outputs.iter().any(|output| output.pod == peer.pod);
     let responded = |peer: &&Member| peer.role.value().is_some();
     let unresponsive = members.iter().filter(was_probed).filter_map(|peer| Some((&peer.pod, peer.role.why()?)));
     let blockers = unresponsive.flat_map(|(pod, why)| {
         let why = Known::unknown(format!("it is unknown whether {pod} is up ({why})"));
         let others = members.iter().filter(responded);
-        others.map(move |other| MemberBlocker { pod: other.pod.clone(), code: "memberUnknown", why: why.clone() })
+        others.map(move |other| Rule::Unresponsive.for_now(why.clone()).about(other.pod.clone()))
     });
     blockers.collect()
 }

@@ -1,14 +1,9 @@
 //! The request for a switchover or failover, and the steps that an engine returns for it.
 
 use super::ProbeAnswers;
-use crate::model::{ContainerName, Known, Pod, PodName, Probe, Workload};
+use crate::model::{ContainerName, Known, Objection, Pod, PodName, Probe, Rule, Verdict, Workload};
 use crate::phrase::{command, kubectl};
-use crate::plan::{
-    Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Operation, Process, Step, Timeout, Undo, Verdict,
-};
-
-/// The code of the objection that a failover manager which this program cannot ask decides the roles.
-pub const OTHER_MANAGER: &str = "otherManager";
+use crate::plan::{Check, Effect, EngineCheck, ObjectRef, Operation, Process, Step, Timeout, Undo};
 
 /// An engine's functions for switchover and failover.
 pub struct Promoter {
@@ -30,6 +25,8 @@ pub struct Promoter {
     pub shard_primary_of: fn(&ProbeAnswers<'_>, &PodName) -> Option<PodName>,
     /// Whether a failover manager (Patroni, Sentinel) decides who accepts writes. A failed primary that restarts then need not be fenced.
     pub has_failover_manager: fn(&ProbeAnswers<'_>) -> bool,
+    /// Refuses a promotion because a failover manager that cannot be asked decides the roles.
+    pub other_manager: fn(&ProbeAnswers<'_>) -> Option<Objection>,
     /// Returns why the server in a container may lose its role when its pod is recreated.
     pub unsaved_role: fn(&ProbeAnswers<'_>, &Workload, &PodName, &ContainerName) -> Option<String>,
     /// The evidence that the volume of a replica has the configuration of a primary, as after a manual switchover.
@@ -55,6 +52,7 @@ impl Promoter {
             disconnect_clients: || None,
             shard_primary_of: |_, _| None,
             has_failover_manager: |_| false,
+            other_manager: |_| None,
             unsaved_role: |_, _, _, _| None,
             saved_as_primary: |_, _, _, _| None,
             stays_primary: |_| Vec::new(),
@@ -193,26 +191,24 @@ impl FailedPrimary {
     /// Refuses a failover with a member that cannot replicate from the candidate. The override leaves it out.
     pub(super) fn diverged_replica(name: &str, evidence: &str) -> Objection {
         let rule = "it may have data that the candidate does not have, and cannot replicate from it";
-        Objection::new("diverged", ObjectionKind::Permanent, format!("{name} {evidence}"), rule)
+        Rule::Diverged
+            .permanent(format!("{name} {evidence}"))
+            .limit(rule)
+            .about(name.into())
             .hint(format!("leave {name} out, and rebuild it afterwards"))
-            .allow("diverged")
     }
 
     /// Refuses a failover while a replica is connected to the failed primary. `timeout` names the setting after which a dead connection ends.
     pub(super) fn still_connected(&self, replica: &str, timeout: &str) -> Objection {
         let (pod, node) = (&self.pod, &self.node.name);
         let objection = |rule: String| {
-            Objection::new(
-                "alive",
-                ObjectionKind::Transient,
-                format!("{replica} still reports a connection to {pod}"),
-                rule,
+            Rule::PrimaryResponds.transient(format!("{replica} still reports a connection to {pod}")).limit(rule).hint(
+                format!("wait for {timeout} (60 s by default); if the connection persists, {pod} is still running"),
             )
-            .hint(format!("wait for {timeout} (60 s by default); if the connection persists, {pod} is still running"))
         };
         if self.node_ready {
             objection("a primary that still runs accepts writes after the data loss was measured".to_owned())
-                .allow("primary-running")
+                .under(Rule::PrimaryRunning)
         } else {
             objection(format!("node/{node} cannot confirm that {pod} has stopped, so no replica may be connected"))
         }
@@ -313,12 +309,7 @@ impl RepairRequest<'_> {
         }
         let host = host.unwrap_or("an unknown server");
         let measured = format!("{} replicates from {host}, which is not a member", member.pod.name);
-        let objection = Objection::new(
-            "upstream",
-            ObjectionKind::Permanent,
-            measured,
-            "that server may be the primary, with newer data",
-        );
+        let objection = Rule::Upstream.permanent(measured).limit("that server may be the primary, with newer data");
         let meta = &self.workload.meta;
         Some(match host.split('.').next().and_then(|pod| self.workload.ordinal_of(pod)) {
             Some(ordinal) => {
@@ -328,7 +319,7 @@ impl RepairRequest<'_> {
                     kubectl("scale statefulset {} --replicas {} -n {}", &[&meta.name, &replicas, &meta.namespace])
                 ))
             }
-            None => objection.hint("an address may be that of a member's former pod").allow("unknown-role"),
+            None => objection.hint("an address may be that of a member's former pod").under(Rule::UpstreamUnknown),
         })
     }
 }
@@ -355,8 +346,7 @@ impl PromotionRequest<'_> {
             OldPrimary::Healthy(member) => Ok(member),
             OldPrimary::Failed(failed) => {
                 let measured = format!("{} does not respond", failed.pod);
-                let rule = "a switchover needs a primary that responds";
-                Err(Objection::new("noPrimary", ObjectionKind::Unknown, measured, rule))
+                Err(Rule::NoPrimary.unknown(measured))
             }
         }
     }
@@ -372,7 +362,7 @@ impl PromotionRequest<'_> {
         let read = |member: &MemberServer| {
             read(member).map_err(|why| {
                 let measured = format!("{} does not respond: {why}", member.pod.name);
-                Objection::new("unresponsive", ObjectionKind::Unknown, measured, "every member must respond")
+                Rule::Unresponsive.unknown(measured)
             })
         };
         let from = self.healthy_primary()?;
@@ -429,13 +419,13 @@ pub struct Promotion {
 impl Promotion {
     /// Builds the steps, unless an objection cannot be overridden: they may need a value that is missing then.
     pub(super) fn unless_refused(objections: Vec<Objection>, plan: impl FnOnce() -> Self) -> Self {
-        let can_override = objections.iter().all(|objection| objection.allow.is_some());
+        let can_override = objections.iter().all(|objection| objection.can_be_overridden());
         Self { objections, ..if can_override { plan() } else { Self::default() } }
     }
 
     /// Builds the result of an engine that cannot promote; `why` and `hint` are sentences.
     pub fn none(why: impl Into<String>, rule: impl Into<String>, hint: Option<&str>) -> Self {
-        let objection = Objection::new("noPromotion", ObjectionKind::Permanent, why, rule);
+        let objection = Rule::Unsupported.permanent(why).limit(rule);
         let objection = match hint {
             Some(description) => objection.hint(description),
             None => objection,

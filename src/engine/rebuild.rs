@@ -1,9 +1,9 @@
 //! The rebuild of a member on empty volumes: the types that engines share.
 
 use super::removal::no_resync;
-use super::{Engine, MemberServer, ProbeAnswers, Rejoin, SELF_JOIN};
-use crate::model::{CopyState, Needs, PartCopy, PodName, Workload};
-use crate::plan::{Check, Objection, ObjectionKind, Step, Timeout};
+use super::{Engine, MemberServer, ProbeAnswers, Rejoin};
+use crate::model::{CopyState, Needs, Objection, PartCopy, PodName, Rule, Workload};
+use crate::plan::{Check, Step, Timeout};
 
 /// The rebuild of a member.
 pub struct RebuildRequest<'a> {
@@ -36,13 +36,8 @@ impl Rebuild {
 
     /// A rebuild that depends on scripts, which cannot be inspected. `risk` is what an empty member may do instead of joining.
     pub(super) fn by_template(risk: &str) -> Self {
-        let objection = Objection::new(
-            "newCluster",
-            ObjectionKind::Permanent,
-            format!("an empty member {risk}"),
-            "it must join the others",
-        );
-        Self::refused(objection.hint("check what the template does for this ordinal").allow(SELF_JOIN))
+        let objection = Rule::NewCluster.permanent(format!("an empty member {risk}")).limit("it must join the others");
+        Self::refused(objection.hint("check what the template does for this ordinal").under(Rule::SelfJoin))
     }
 }
 

@@ -1,9 +1,12 @@
 //! Removal and maintenance of a member: the types and checks that engines share.
 
 use super::voting_group::VoterRemoval;
-use crate::model::{self, ContainerName, Known, Pod, PodName, ProbeOutput, Topology, Workload};
+use crate::model::{
+    self, ContainerName, Known, Measure, Objection, ObjectionKind, Pod, PodName, ProbeOutput, Rule, Topology, Verdict,
+    Workload,
+};
 use crate::phrase::count;
-use crate::plan::{Check, EngineCheck, Measure, ObjectRef, Objection, ObjectionKind, Step, Verdict};
+use crate::plan::{Check, EngineCheck, ObjectRef, Step};
 
 /// The output of the probes, as text and parsed.
 pub struct ProbeAnswers<'a> {
@@ -51,10 +54,10 @@ pub struct RemovalRequest<'a> {
 }
 
 impl RemovalRequest<'_> {
-    /// Refuses the removal because the member's state in the cluster is unknown; `code` is for scripts.
-    pub fn refuse_unknown(&self, code: &'static str, why: &str, rule: &str) -> Removal {
+    /// Refuses the removal because the member's state in the cluster is unknown.
+    pub fn refuse_unknown(&self, why: &str, rule: &str) -> Removal {
         let measured = format!("the state of {} in the cluster is unknown ({why})", self.name);
-        Removal { objections: vec![Objection::new(code, ObjectionKind::Unknown, measured, rule)], ..Removal::default() }
+        Removal { objections: vec![Rule::NotRead.unknown(measured).limit(rule)], ..Removal::default() }
     }
 
     /// Whether a pod remains. Several may be removed, one after another.
@@ -104,13 +107,10 @@ pub struct Removal {
     pub stale_volume_reason: Option<String>,
 }
 
-/// The code of the blocker for a pod that runs two servers.
-const OTHER_SERVER: &str = "otherServer";
-
 /// Makes it unknown whether the members are safe to stop or to remove, if their pods declare a port of a server that was not queried.
 pub(super) fn with_other_server(mut topology: Topology, workload: &Workload, ports: &[u16], why: &str) -> Topology {
     if workload.template.containers.iter().flat_map(|container| &container.ports).any(|port| ports.contains(port)) {
-        let blocker = |pod| model::MemberBlocker { pod, code: OTHER_SERVER, why: Known::unknown(why) };
+        let blocker = |pod| Rule::OtherServer.unknown(why).about(pod);
         topology.objections.extend(topology.members.iter().map(|member| blocker(member.pod.clone())));
     }
     topology
@@ -119,7 +119,7 @@ pub(super) fn with_other_server(mut topology: Topology, workload: &Workload, por
 /// Refuses to remove a member together with a server that was not queried.
 pub(super) fn check_other_server(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Vec<Objection> {
     let rule = "every server in a pod must be removed from its cluster";
-    let objections = current_objections(answers, request, rule, |blocker| blocker.code == OTHER_SERVER);
+    let objections = current_objections(answers, request, rule, |blocker| blocker.rule == Rule::OtherServer);
     objections.filter(|_| !request.remaining.is_empty()).collect()
 }
 
@@ -134,7 +134,10 @@ pub(super) fn require_removed(answers: &ProbeAnswers<'_>, request: &RemovalReque
             (ObjectionKind::Unknown, format!("it is unknown whether {name} is still part of its cluster ({why})"))
         }
     };
-    Removal { objections: vec![Objection::new("stillMember", kind, measured, rule).hint(hint)], ..Removal::default() }
+    Removal {
+        objections: vec![Rule::StillMember.objection(kind, measured).limit(rule).hint(hint)],
+        ..Removal::default()
+    }
 }
 
 /// The verdict on a check that the engine does not have.
@@ -144,15 +147,14 @@ pub(super) fn no_checks(check: &EngineCheck, _answers: &ProbeAnswers<'_>) -> Ver
 
 /// The reason why a member cannot start with empty volumes.
 pub(super) fn no_resync(measured: impl Into<String>) -> Objection {
-    let rule = "a member can start with empty volumes only if the other members have all its data and resync it";
-    Objection::new("resync", ObjectionKind::Permanent, measured, rule)
+    Rule::Resync.permanent(measured)
 }
 
 /// The reason not to remove a member that is in no cluster with the others, but not empty either.
 pub(super) fn other_cluster(name: &PodName) -> Objection {
     let measured = format!("{name} is not in the cluster of the remaining members, but serves data of its own");
     let rule = "its data would be lost: no other member has it";
-    Objection::new("lastCopy", ObjectionKind::Permanent, measured, rule)
+    Rule::CopyKept.permanent(measured).limit(rule)
 }
 
 /// The reason not to remove a replica, or a member that is down, from which others replicate; `hint` says how to move them.
@@ -177,8 +179,7 @@ pub(super) fn check_no_followers(answers: &ProbeAnswers<'_>, name: &PodName, hin
         return None;
     }
     let measured = format!("{name} has replicas: {}", followers.join(", "));
-    let rule = "no member may replicate from a member that is removed";
-    Some(Objection::new("cascade", ObjectionKind::Permanent, measured, rule).hint(hint))
+    Some(Rule::Cascade.permanent(measured).hint(hint))
 }
 
 /// The reason not to remove the last pod of a StatefulSet from a cluster that continues outside its database.
@@ -186,7 +187,9 @@ pub(super) fn last_pod(request: &RemovalRequest<'_>) -> Option<Objection> {
     request.remaining.is_empty().then(|| {
         let measured = format!("no pod of {} would remain", request.workload.display());
         let rule = "a member is removed from its cluster by commands in another pod of its database";
-        Objection::new("lastPod", ObjectionKind::Permanent, measured, rule)
+        Rule::PrimaryKept
+            .permanent(measured)
+            .limit(rule)
             .hint("remove the member from its cluster manually, then scale to zero with `kubectl scale`")
     })
 }
@@ -194,7 +197,9 @@ pub(super) fn last_pod(request: &RemovalRequest<'_>) -> Option<Objection> {
 /// The reason not to remove several members if the plan lists where the data of each one goes.
 pub(super) fn one_per_run() -> Objection {
     let rule = "where the data of a member goes depends on the removal before";
-    Objection::new("onePerRun", ObjectionKind::Permanent, "several members with data would be removed in one run", rule)
+    Rule::Unsupported
+        .permanent("several members with data would be removed in one run")
+        .limit(rule)
         .hint("remove one at a time, with --by 1")
 }
 
@@ -203,12 +208,12 @@ pub(super) fn current_objections<'a>(
     answers: &'a ProbeAnswers<'_>,
     request: &'a RemovalRequest<'_>,
     rule: &'a str,
-    applies: fn(&model::MemberBlocker) -> bool,
+    applies: fn(&Objection) -> bool,
 ) -> impl Iterator<Item = Objection> + 'a {
-    super::blockers(answers.topology, &request.name).into_iter().filter(applies).map(move |one| match one.why {
-        Known::Value(why) => Objection::new(one.code, ObjectionKind::Transient, why, rule),
-        Known::Unknown(why) => Objection::new(one.code, ObjectionKind::Unknown, why, rule),
-    })
+    super::blockers(answers.topology, &request.name)
+        .into_iter()
+        .filter(applies)
+        .map(move |one| for_good(one).limit(rule))
 }
 
 /// The verdict of a single condition.
@@ -236,14 +241,12 @@ impl Removal {
 
     /// Makes the result of an engine that cannot remove members.
     pub fn unknown(title: &str) -> Self {
-        let objection = Objection::new(
-            "noDrain",
-            ObjectionKind::Permanent,
-            format!("it is unknown how to remove a member from {title}"),
-            "a member must be removed from its cluster before its pod is deleted, or quorum and data can be lost",
-        )
-        .hint("override this only if its members have neither votes nor data that the others need")
-        .allow("no-drain");
+        let objection = Rule::NoDrain
+            .permanent(format!("it is unknown how to remove a member from {title}"))
+            .limit(
+                "a member must be removed from its cluster before its pod is deleted, or quorum and data can be lost",
+            )
+            .hint("override this only if its members have neither votes nor data that the others need");
         Self { objections: vec![objection], ..Self::default() }
     }
 }
@@ -260,4 +263,17 @@ pub struct Maintenance {
     pub rejoined_when: Vec<Check>,
     /// Steps after it has rejoined.
     pub after: Vec<Step>,
+}
+
+/// A reason not to stop a member, as one not to remove it. No override applies: what is downtime during a restart lasts after a removal.
+pub(super) fn for_good(objection: Objection) -> Objection {
+    let pairs = [
+        (Rule::LastCopy, Rule::CopyKept),
+        (Rule::Quorum, Rule::QuorumKept),
+        (Rule::InSync, Rule::MinReplicas),
+        (Rule::SyncStandby, Rule::MinReplicas),
+        (Rule::Primary, Rule::PrimaryKept),
+    ];
+    let rule = pairs.into_iter().find(|(stop, _)| *stop == objection.rule).map_or(objection.rule, |(_, kept)| kept);
+    Objection { rule, about: None, ..objection }
 }

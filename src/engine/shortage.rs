@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 
 use super::RemovalRequest;
-use crate::model::{CopyState, Known, MemberBlocker, Needs, Part, PodName, Shortage, Topology};
+use crate::model::{CopyState, Known, Needs, Objection, Part, PodName, Rule, Shortage, Topology};
 use crate::phrase::{count, few};
-use crate::plan::{Objection, ObjectionKind};
 
 /// Smaller clusters do not survive the loss of a member.
 pub(super) const SAFE_SIZE: usize = 3;
 
 /// Returns the reasons not to stop a member while all others stay as they are: those of the engine, and the parts that need it.
-pub fn blockers(topology: &Topology, pod: &PodName) -> Vec<MemberBlocker> {
+pub fn blockers(topology: &Topology, pod: &PodName) -> Vec<Objection> {
     let parts = topology.parts.iter().filter(|part| part.is_on(pod));
     let short: Vec<_> = parts.filter_map(|part| Some((part, part.shortage(|other| other == pod)?))).collect();
     let lost: BTreeSet<_> =
@@ -31,32 +30,34 @@ pub fn blockers(topology: &Topology, pod: &PodName) -> Vec<MemberBlocker> {
     groups.sort_by_key(|(_, part, ..)| part.needs != Needs::Copy);
     let of_parts = groups.into_iter().map(|(_, part, shortage, names)| {
         let plural = if names.len() == 1 { "" } else { "s" };
-        let (code, why) = describe(part, shortage, &format!("{}{plural} {}", part.noun, few(&Vec::from_iter(names))));
-        MemberBlocker { pod: pod.clone(), code, why }
+        describe(part, shortage, &format!("{}{plural} {}", part.noun, few(&Vec::from_iter(names)))).about(pod.clone())
     });
-    topology.objections.iter().filter(|one| one.pod == *pod).cloned().chain(of_parts).collect()
+    topology.objections.iter().filter(|one| one.is_about(pod)).cloned().chain(of_parts).collect()
 }
 
-/// Returns the code and the reason; `subject` names the parts.
-fn describe(part: &Part, shortage: &Shortage, subject: &str) -> (&'static str, Known<String>) {
+/// `subject` names the parts.
+fn describe(part: &Part, shortage: &Shortage, subject: &str) -> Objection {
     let (Shortage { remaining, needed, cause }, total) = (shortage, part.copies.len());
-    let (code, why) = match (part.needs, &part.name) {
+    let (rule, why) = match (part.needs, &part.name) {
         (Needs::Quorum, None) => {
-            ("quorum", format!("{remaining} of {} would remain; a quorum needs {needed}", count(total, part.noun)))
+            (Rule::Quorum, format!("{remaining} of {} would remain; a quorum needs {needed}", count(total, part.noun)))
         }
-        (Needs::Quorum, Some(_)) => {
-            ("quorum", format!("{subject} would lose quorum: {remaining} of {} would remain", count(total, "replica")))
+        (Needs::Quorum, Some(_)) => (
+            Rule::Quorum,
+            format!("{subject} would lose quorum: {remaining} of {} would remain", count(total, "replica")),
+        ),
+        (Needs::Copy, _) => (Rule::LastCopy, format!("{subject} would have no available copy")),
+        (Needs::Replica, _) if *cause != Known::Value(None) => (Rule::Lag, String::new()),
+        (Needs::Replica, None) => {
+            (Rule::LastCopy, "no other replica of the primary is ready and up to date".to_owned())
         }
-        (Needs::Copy, _) => ("lastCopy", format!("{subject} would have no available copy")),
-        (Needs::Replica, _) if *cause != Known::Value(None) => ("lag", String::new()),
-        (Needs::Replica, None) => ("lastCopy", "no other replica of the primary is ready and up to date".to_owned()),
-        (Needs::Replica, Some(_)) => ("lastCopy", format!("{subject} would have no replica")),
-        (Needs::Writable(_, setting), _) => ("inSync", format!("{subject} would accept no writes ({setting})")),
+        (Needs::Replica, Some(_)) => (Rule::LastCopy, format!("{subject} would have no replica")),
+        (Needs::Writable(_, setting), _) => (Rule::InSync, format!("{subject} would accept no writes ({setting})")),
         (Needs::Confirmations(_), _) => {
-            ("syncStandby", format!("commits would hang: {remaining} of {needed} replicas would confirm"))
+            (Rule::SyncStandby, format!("commits would hang: {remaining} of {needed} replicas would confirm"))
         }
     };
-    (code, cause.clone().map(|lag| lag.unwrap_or(why)))
+    rule.for_now(cause.clone().map(|lag| lag.unwrap_or(why)))
 }
 
 /// Returns the reasons not to remove a voter: the remaining ones need a quorum among themselves, and must survive the loss of one.
@@ -67,8 +68,7 @@ pub(super) fn check_remaining_voters(voters: &Part, request: &RemovalRequest<'_>
     let up = remaining.copies.iter().filter(|copy| copy.state == CopyState::InSync).count();
     let degraded = || {
         let measured = format!("only {up} of the {} that would remain are known to be up", count(total, voters.noun));
-        let rule = "the remaining voters must survive the loss of one more";
-        Objection::new("quorum", ObjectionKind::Transient, measured, rule).allow("quorum")
+        Rule::Tolerance.transient(measured)
     };
     let is_degraded = total >= SAFE_SIZE && up <= total / 2 + 1;
     quorum_loss
@@ -80,21 +80,14 @@ pub(super) fn check_remaining_voters(voters: &Part, request: &RemovalRequest<'_>
 
 /// Returns an objection if the voters have no quorum while some are stopped.
 pub(super) fn check_quorum(voters: &Part, is_stopped: impl Fn(&PodName) -> bool, rule: &str) -> Option<Objection> {
-    Some(match describe(voters, &voters.shortage(is_stopped)?, "") {
-        (code, Known::Value(why)) => Objection::new(code, ObjectionKind::Transient, why, rule),
-        (code, Known::Unknown(why)) => Objection::new(code, ObjectionKind::Unknown, why, rule),
-    })
+    Some(describe(voters, &voters.shortage(is_stopped)?, "").under(Rule::QuorumKept).limit(rule))
 }
 
 /// Objects to a cluster that cannot survive the loss of a member, unless it is removed completely.
 pub(super) fn quorum_at_risk(remaining: usize, noun: &str) -> Option<Objection> {
     (0 < remaining && remaining < SAFE_SIZE).then(|| {
-        Objection::new(
-            "quorum",
-            ObjectionKind::Permanent,
-            format!("{} would remain", count(remaining, noun)),
-            format!("at least {SAFE_SIZE} {noun}s must remain to survive the loss of one"),
-        )
-        .allow("quorum")
+        Rule::Tolerance
+            .permanent(format!("{} would remain", count(remaining, noun)))
+            .limit(format!("at least {SAFE_SIZE} {noun}s must remain to survive the loss of one"))
     })
 }

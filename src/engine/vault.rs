@@ -9,8 +9,7 @@ use super::answer::{common_value, one_line};
 use super::fingerprint::Fingerprint;
 use super::operation::Parameter::Text;
 use super::operation::operations;
-use super::script::change_argv;
-use super::script::single_probe;
+use super::script::{change_argv, single_probe};
 use super::sections::Sections;
 use super::voting_group::{MemberReport, RaftRole, RoleNames, VoterRemoval, VotingGroup, VotingMember, host};
 use super::{Engine, RemovalMethod, Resync};
@@ -227,7 +226,8 @@ mod tests {
         blockers_of, findings_of, judge, objection_texts, pod, probe_stdout, read, removal, replace_in_outputs,
         role_names, scene, shown_states, without_pod,
     };
-    use crate::plan::{Check, Effect, Verdict};
+    use crate::model::{ObjectionKind, Verdict};
+    use crate::plan::{Check, Effect};
 
     fn pods() -> [Pod; 3] {
         ["vault-0", "vault-1", "vault-2"].map(pod)
@@ -305,7 +305,7 @@ mod tests {
         let argv = crate::engine::argv(operation).unwrap();
         assert_eq!((pod.name.as_str(), argv[4..].join(" ")), ("vault-0", "vault-2".to_owned()));
         let Check::Engine(left) = &plan.after[0].ensures[0] else { panic!("a check") };
-        assert!(matches!(judge(&ENGINE, &pods(), &outputs, left), Verdict::NotYet { .. }));
+        assert!(judge(&ENGINE, &pods(), &outputs, left).is(ObjectionKind::Transient));
         let without = replace_in_outputs(&outputs, "\"node_id\": \"vault-2\"", "\"node_id\": \"vault-3\"");
         assert_eq!(judge(&ENGINE, &pods()[..2], &without, left), Verdict::Holds);
     }

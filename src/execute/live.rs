@@ -12,15 +12,14 @@ use crate::cluster::{
     VolumeCopy,
 };
 use crate::collect::{self, Keep, Probing, ReadRequest};
-use crate::engine;
 use crate::model::{
-    AddressList, ContainerName, Known, Outcome, Pod, PodName, Probe, Resource, Script, Snapshot, fence_taint,
+    AddressList, ContainerName, Known, Measure, Outcome, Pod, PodName, Probe, Resource, Script, Snapshot, fence_taint,
 };
 use crate::plan::{
-    Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, Measure, ObjectRef, Operation, Plan, Process, Relocation,
+    Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, ObjectRef, Operation, Plan, Process, Relocation,
     RequiredReads, Stage, Timeout,
 };
-use crate::planner;
+use crate::{engine, planner};
 
 /// Timeout of a probe while a plan waits, unless the plan has its own.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(20);

@@ -30,9 +30,10 @@ use tokio::time::Instant;
 
 use crate::cluster::{ClusterError, Stopwatch};
 use crate::journal::{Journal, JournalError};
+use crate::model::{Objection, Verdict};
 use crate::plan::{
     AppliedWhen, Approved, Check, Effect, Event, JournalEvent, OUTDATED_DATA_LOSS, Plan, Progress, ROLES_KNOWN_FOR,
-    RequiredReads, Run, Stage, Step, Verdict, When,
+    RequiredReads, Run, Stage, Step, When,
 };
 use crate::planner;
 pub use interrupt::Interrupt;
@@ -464,7 +465,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 ///
 /// # Errors
 /// If the cluster cannot be read.
-pub async fn first_step_blocker(plan: &Plan, target: &impl ExecutionTarget) -> Result<Option<String>, ClusterError> {
+pub async fn first_step_blocker(plan: &Plan, target: &impl ExecutionTarget) -> Result<Option<Objection>, ClusterError> {
     let Some(first) = plan.steps.first() else { return Ok(None) };
     let evaluate = async |checks: &[Check]| {
         Ok::<_, ClusterError>(planner::judge(checks, plan, &target.observe(RequiredReads::of(checks)).await?))
@@ -477,8 +478,5 @@ pub async fn first_step_blocker(plan: &Plan, target: &impl ExecutionTarget) -> R
     {
         return Ok(None);
     }
-    Ok(match evaluate(&first.requires).await? {
-        Verdict::Broken { why } => Some(why),
-        Verdict::Holds | Verdict::NotYet { .. } | Verdict::Unknown { .. } => None,
-    })
+    Ok(evaluate(&first.requires).await?.objection().filter(Objection::is_lasting))
 }

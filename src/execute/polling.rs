@@ -12,8 +12,8 @@ use super::{
 };
 use crate::cluster::{ClusterError, Stopwatch};
 use crate::journal::Journal;
-use crate::model::Snapshot;
-use crate::plan::{Amount, Check, Event, Measure, Plan, RequiredReads, Step, Timeout, Verdict};
+use crate::model::{Measure, Objection, ObjectionKind, Snapshot, Verdict};
+use crate::plan::{Amount, Check, Event, Plan, RequiredReads, Step, Timeout};
 use crate::planner;
 
 /// How long a read may take in addition to its probes. After a longer one, its first answers are outdated.
@@ -37,8 +37,8 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             let why = match with_ticks(target.observe(check.required_reads()), || wait.tick(target, options)).await {
                 Ok(snapshot) => match self.judge(check, &snapshot) {
                     Verdict::Holds => return Ok(Applied::Yes),
-                    Verdict::NotYet { .. } | Verdict::Broken { .. } => return Ok(Applied::No),
-                    Verdict::Unknown { why } => why,
+                    Verdict::Fails(objection) if objection.kind == ObjectionKind::Unknown => objection.measured,
+                    Verdict::Fails(_) => return Ok(Applied::No),
                 },
                 Err(error) => error.to_string(),
             };
@@ -86,15 +86,16 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             // A run whose new primary does not respond has not achieved its goal.
             let mut primary = checks.iter().filter(|check| matches!(check, Check::Primary { .. }));
             wait.can_be_pending = self.plan.can_wait_from == Some(index)
-                && matches!(verdict, Verdict::NotYet { .. })
+                && verdict.is(ObjectionKind::Transient)
                 && observed
                     .as_ref()
                     .is_ok_and(|snapshot| primary.all(|check| self.judge(check, snapshot) == Verdict::Holds));
             match verdict {
                 Verdict::Holds => return Ok(Applied::No),
-                Verdict::Broken { why } => return Err(StopReason::Failed { step: index, why }),
-                Verdict::NotYet { why, measure } => wait.set_reason(why, measure),
-                Verdict::Unknown { why } => wait.set_reason(why, None),
+                Verdict::Fails(objection) if objection.is_lasting() => {
+                    return Err(StopReason::Failed { step: index, why: objection.to_string() });
+                }
+                Verdict::Fails(objection) => wait.set_reason(objection.measured, objection.measure),
             }
             let unmet_without_probes = observed.as_ref().ok().filter(|_| can_defer_probes).and_then(|snapshot| {
                 checks.iter().find(|check| !check.required_reads().runs_probes() && self.is_not_yet(check, snapshot))
@@ -115,14 +116,18 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             let interval = poll_interval(wait, FIRST_PAUSE / 2);
             self.wait(wait, self.downtime_interval(wait).unwrap_or(interval)).await?;
             let observed = self.observe(wait, check.required_reads()).await?;
-            let Ok(Verdict::NotYet { why, .. }) = observed.map(|snapshot| self.judge(check, &snapshot)) else { break };
+            let Ok(Verdict::Fails(Objection { kind: ObjectionKind::Transient, measured: why, .. })) =
+                observed.map(|snapshot| self.judge(check, &snapshot))
+            else {
+                break;
+            };
             wait.why = why;
         }
         Ok(())
     }
 
     fn is_not_yet(&self, check: &Check, snapshot: &Snapshot) -> bool {
-        matches!(self.judge(check, snapshot), Verdict::NotYet { .. })
+        self.judge(check, snapshot).is(ObjectionKind::Transient)
     }
 
     fn judge(&self, check: &Check, snapshot: &Snapshot) -> Verdict {

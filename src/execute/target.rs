@@ -1,8 +1,8 @@
 //! The interface between the executor and a cluster.
 
 use crate::cluster::ClusterError;
-use crate::model::Snapshot;
-use crate::plan::{Effect, Measure, RequiredReads};
+use crate::model::{Measure, Snapshot};
+use crate::plan::{Effect, RequiredReads};
 
 /// The target of a plan: a cluster, or a simulation in tests.
 #[expect(async_fn_in_trait, reason = "everything runs on one thread, so that no future has to be Send")]

@@ -6,12 +6,14 @@ mod known;
 mod meta;
 mod names;
 mod node;
+mod objection;
 mod obstacle;
 mod part;
 mod pod;
 mod quantity;
 mod related_objects;
 mod revision;
+mod rules;
 mod scheduling;
 mod script;
 mod snapshot;
@@ -31,12 +33,14 @@ pub use node::{
     FENCE_LABEL, FENCE_TAINT, Node, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, Taint, ZONE_LABEL,
     fence_taint, relocation_taint_value,
 };
+pub use objection::{Accepted, Measure, Objection, ObjectionKind, Overrides, Verdict};
 pub use obstacle::Obstacle;
 pub use part::{CopyState, Needs, Part, PartCopy, Shortage};
 pub use pod::{ContainerLog, ContainerState, End, HELPER_LABEL, Phase, Pod, REVISION_LABEL, helper_pod_name, is_at};
 pub(crate) use quantity::{is_same_quantity, parse_quantity};
 pub use related_objects::{AddressList, AddressListKind, Autoscaler, Endpoint, Event, Pdb, Service, WRITES_ANNOTATION};
 pub use revision::{Revision, is_other_program};
+pub use rules::{Allow, Rule};
 pub use scheduling::{AntiAffinityTerm, SchedulingRules, Toleration};
 pub use script::{Outcome, Script};
 pub use snapshot::{Answer, Gap, Probe, ProbeOutput, Resource, RunState, Snapshot, UnfinishedRun};
@@ -44,7 +48,9 @@ pub use storage::{
     Claim, ClaimReference, Expansion, NodeTerm, PROVISIONED_BY, RETAINED_DATA_LABEL, RETAINED_LABEL, ResizeStatus,
     RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL, StorageClass, Volume, VolumeUsage, copy_claim_name, retained_for,
 };
-pub use topology::{Lag, Member, MemberBlocker, Recognised, Role, Sessions, Slot, SyncRule, SyncState, Topology};
+pub use topology::{
+    Authority, Lag, Member, Recognised, Role, RoleVariable, Sessions, Slot, SyncRule, SyncState, Topology,
+};
 pub use unreachable::{Heartbeat, StrandedPod};
 pub use workload::{
     ClaimPolicy, ClaimTemplate, ContainerSpec, DATABASE_ANNOTATION, Database, EphemeralKind, EphemeralVolume,

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{Code, Finding, Known, Obstacle, Part, PodName, Workload};
+use super::{Code, Finding, Known, Objection, Obstacle, Part, PodName, Workload};
 
 /// The detected engine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -25,6 +25,9 @@ pub struct Topology {
     pub version: Known<String>,
     /// One member for every pod of the database, in the order of ordinals.
     pub members: Vec<Member>,
+    /// Who decides the roles. The analysis sets it, because it also depends on the pod templates.
+    #[serde(skip)]
+    pub authority: Authority,
     /// The rule for synchronous replication, if the engine has one.
     pub sync: Option<SyncRule>,
     /// Replication slots, where the engine has them.
@@ -42,10 +45,34 @@ pub struct Topology {
     /// The data and the votes that members share. The same part may be listed as each of its members reports it.
     #[serde(skip)]
     pub parts: Vec<Part>,
-    /// Reasons not to take a member down that do not follow from the copies of a part.
-    pub objections: Vec<MemberBlocker>,
+    /// Reasons not to take a member down that do not follow from the copies of a part. Each is `about` its member.
+    pub objections: Vec<Objection>,
     /// Engine-specific findings.
     pub findings: Vec<Finding>,
+}
+
+/// Who decides the roles of the members.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Authority {
+    /// A pod template sets them at every start.
+    Template(RoleVariable),
+    /// Each member keeps its role on its volume, as far as is known.
+    DataDirectory,
+    /// A failover manager: Patroni, Sentinel, Redis Cluster, Group Replication. A template may still set the role with which a pod starts.
+    Manager(Option<RoleVariable>),
+    /// The members elect their primary or leader.
+    Election,
+    /// All members are equal.
+    Nobody,
+    /// The engine is unknown, or no member has responded.
+    Unknown,
+}
+
+/// A variable by which an image sets the role of its member, as those of Bitnami do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RoleVariable {
+    pub set: super::WorkloadName,
+    pub name: String,
 }
 
 impl Topology {
@@ -54,6 +81,7 @@ impl Topology {
         Self {
             version: Known::unknown(why),
             members: pods.into_iter().map(|pod| Member::unknown(pod, why)).collect(),
+            authority: Authority::Unknown,
             sync: None,
             slots: Vec::new(),
             members_without_pod: Known::unknown(why),
@@ -82,6 +110,16 @@ impl Topology {
         self.member(pod).is_some_and(|member| member.role.value().is_some())
     }
 
+    /// Whether there is one primary, which nothing replaces or demotes by itself.
+    pub fn has_manual_roles(&self) -> bool {
+        matches!(self.authority, Authority::Template(_) | Authority::DataDirectory)
+    }
+
+    /// Whether a failover manager decides who accepts writes, so that an old primary may start again at any time.
+    pub fn has_failover_manager(&self) -> bool {
+        matches!(self.authority, Authority::Manager(_))
+    }
+
     /// Whether all members are equal: such a cluster has no primary and needs none.
     pub fn is_peer_cluster(&self) -> bool {
         Role::are_peers(self.members.iter().filter_map(|member| member.role.value().copied()))
@@ -102,18 +140,6 @@ impl Topology {
     pub fn primaries(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|member| member.role == Known::Value(Role::Primary))
     }
-}
-
-/// A reason not to take a member down.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct MemberBlocker {
-    /// The member's pod.
-    pub pod: PodName,
-    /// Stable code for scripts, as in the JSON report: `quorum`, `lastCopy`, ...
-    pub code: &'static str,
-    /// The reason with the measured value; unknown if a value needed for the decision is unknown.
-    pub why: Known<String>,
 }
 
 /// The state of a member.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::{Check, Goal, Plan, Step, Undo};
+use crate::model::Accepted;
 
 /// How an element of a plan changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,6 +45,8 @@ pub fn differences(before: &Plan, now: &Plan) -> Vec<Difference> {
     found.extend(replaced.iter().map(|name| Difference::new(ChangeKind::Changed, format!("{name} was replaced"))));
     found.extend(diff_steps(before, now, replaced.is_empty()));
     found.extend(diff_notes(before, now));
+    let is_new = |one: &&Accepted| before.accepted.iter().all(|old| (old.rule, &old.about) != (one.rule, &one.about));
+    found.extend(now.accepted.iter().filter(is_new).map(|one| Difference::new(ChangeKind::New, one.to_string())));
     found
 }
 
@@ -199,7 +202,9 @@ mod tests {
             container: None,
             probe_timeout: None,
             max_lag_bytes: 0,
-            overrides: Vec::new(),
+            accepted: Vec::new(),
+            unverified: false,
+            volume: None,
             summary: String::new(),
             confirmations: Vec::new(),
             write_pause: None,

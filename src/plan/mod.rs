@@ -13,7 +13,6 @@ mod check;
 mod difference;
 mod effect;
 mod event;
-mod objection;
 mod operation;
 mod permission;
 mod reads;
@@ -22,37 +21,31 @@ mod resize;
 mod restart;
 mod run;
 mod step;
-mod verdict;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::model::Accepted;
+use crate::model::{
+    Meta, Namespace, NodeName, Overrides, PodName, Rule, Uid, Workload, WorkloadName, deserialize_name,
+};
 pub use check::{Check, EngineCheck};
 pub use difference::{ChangeKind, Difference, differences};
 pub use effect::{AppliedWhen, Effect, EndpointTarget, HELPER_INPUT, HelperPod, Process};
 pub use event::{Amount, Event};
-pub use objection::{Objection, ObjectionKind};
 pub use operation::Operation;
 pub use permission::Permission;
 pub use reads::RequiredReads;
-pub use relocation::{
-    CURRENT_VOLUME, NEW_VOLUME, NewVolume, OLD_VOLUME, RelocatedClaim, Relocation, RelocationNode, Stage,
-};
+pub use relocation::{NewVolume, RelocatedClaim, Relocation, RelocationNode, Stage, VolumeChoice};
 pub use resize::{
     CopyOptions, RecreateStage, Recreation, ResizeCheck, ResizeEffect, Resized, Resources, StorageChange, VolumeChange,
 };
 pub use restart::{PlannedState, RestartCheck, RestartKind, Revert, RollingRestart};
 pub use run::{JournalEntry, JournalEvent, Progress, ROLES_KNOWN_FOR, Run, RunStatus, Unreadable};
 pub use step::{Reversal, Step, Timeout, Undo, When};
-pub use verdict::{Measure, Verdict};
-
-use crate::model::{Meta, Namespace, NodeName, PodName, Uid, Workload, WorkloadName, deserialize_name};
 
 /// The version of the stored format. Journals of other versions are refused.
-pub const FORMAT: u32 = 2;
-
-/// The override for operations that were never tested on a real cluster of the engine.
-pub const UNVERIFIED: &str = "unverified";
+pub const FORMAT: u32 = 3;
 
 /// Why a failover that has not fenced the failed primary cannot continue after an interruption.
 pub const OUTDATED_DATA_LOSS: &str = "the failed primary was not stopped, and may have accepted writes since the data loss was \
@@ -249,8 +242,15 @@ pub struct Plan {
     pub probe_timeout: Option<Timeout>,
     /// The maximum lag of an up-to-date replica, in bytes (`--max-lag`).
     pub max_lag_bytes: u64,
-    /// The overrides that were given with `--allow`.
-    pub overrides: Vec<String>,
+    /// The objections that `--allow` has overridden. While it runs, no others are.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepted: Vec<Accepted>,
+    /// Whether its operation was never tested on a real cluster of the engine (`--unverified`).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unverified: bool,
+    /// The volume on which a migrated member continues, if the user has chosen one (`--volume`).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume: Option<VolumeChoice>,
     /// The method and its cost, in one sentence; empty if the steps are enough.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub summary: String,
@@ -319,7 +319,9 @@ impl Plan {
             id,
             goal,
             steps,
-            overrides: Vec::new(),
+            accepted: Vec::new(),
+            unverified: false,
+            volume: None,
             summary: String::new(),
             notes: Vec::new(),
             confirmations: Vec::new(),
@@ -333,9 +335,14 @@ impl Plan {
         }
     }
 
-    /// Whether it has an override.
-    pub fn allows(&self, check: &str) -> bool {
-        self.overrides.iter().any(|word| word == check)
+    /// Whether it lists an objection under this rule as overridden.
+    pub fn accepts(&self, rule: Rule) -> bool {
+        self.overrides().allows(rule)
+    }
+
+    /// The overrides for the checks of its steps.
+    pub fn overrides(&self) -> Overrides {
+        Overrides::Shown(self.accepted.clone())
     }
 
     /// Whether it replaces a primary that does not respond.
@@ -347,11 +354,6 @@ impl Plan {
     pub fn unfenced_promotion(&self) -> Option<usize> {
         let has_fence = self.steps.iter().any(|step| matches!(step.effect, Effect::Fence { .. }));
         self.point_of_no_return().filter(|_| self.is_failover() && !has_fence)
-    }
-
-    /// Whether its operation was never tested on a real cluster of the engine.
-    pub fn is_unverified(&self) -> bool {
-        self.allows(UNVERIFIED)
     }
 
     /// The index of the step after which nothing can be undone.
@@ -382,6 +384,7 @@ impl Plan {
                 one.engine.clone(),
                 steps,
                 one.confirmations.clone(),
+                one.accepted.iter().map(|one| (one.rule, one.about.clone())).collect::<std::collections::BTreeSet<_>>(),
             )
         };
         same(self) == same(other)

@@ -5,14 +5,18 @@ use serde::{Deserialize, Serialize};
 use super::{ObjectRef, Permission, RunId};
 use crate::model::{ContainerName, NodeName, PodName, RELOCATION_TAINT, copy_claim_name};
 
-/// The override of `undo` that returns a member to its old volumes, although it may have newer data on others.
-pub const OLD_VOLUME: &str = "old-volume";
-
-/// The override of `resume` that returns a member to its new volumes, after another user has replaced its PVCs.
-pub const NEW_VOLUME: &str = "new-volume";
-
-/// The override of `undo` that leaves a member on the volumes that it got when another user replaced its PVCs.
-pub const CURRENT_VOLUME: &str = "current-volume";
+/// The volume on which a migrated member continues, after it may have written to more than one. The others are retained.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, strum::Display, clap::ValueEnum)]
+#[serde(rename_all = "camelCase")]
+#[strum(serialize_all = "lowercase")]
+pub enum VolumeChoice {
+    /// The one from before the migration, without the data that it has written to another one
+    Old,
+    /// The copy, without the data that it has written since another user replaced its PVC
+    New,
+    /// The one that it got when another user replaced its PVC
+    Current,
+}
 
 /// The migration of a member and its volumes to another node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

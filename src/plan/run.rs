@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::{Effect, FORMAT, Goal, Plan, Resized, RunId, Stage, Step, Undo};
-use crate::model::PodName;
+use crate::model::{PodName, Rule};
 use crate::phrase::count;
 
 /// How long the roles count as known after a run has paused writes. A manual promotion is unlikely within this time.
@@ -242,7 +242,7 @@ impl Run {
         let Goal::Migrate { pod, empty: true, .. } = &self.plan.goal else { return None };
         let (swap, relocation) = self.plan.stage(Stage::Swap)?;
         let was_running = self.plan.steps.iter().any(|step| matches!(step.effect, Effect::Evict { .. }));
-        let is_unknown = !was_running || relocation.may_have_diverged || self.plan.allows("role-reset");
+        let is_unknown = !was_running || relocation.may_have_diverged || self.plan.accepts(Rule::RoleReset);
         (is_unknown && self.progress(swap) != Progress::Waiting).then_some(pod)
     }
 

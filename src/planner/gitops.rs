@@ -2,8 +2,7 @@
 
 use super::Situation;
 use crate::analyze::gitops_owner;
-use crate::model::{Code, Service};
-use crate::plan::{Objection, ObjectionKind};
+use crate::model::{Code, Objection, Rule, Service};
 
 /// Notes on controllers that may revert a change of the replicas: Argo CD, Flux, Helm and autoscalers.
 pub(super) fn revert_notes(situation: &Situation<'_>, to: u32) -> Vec<String> {
@@ -32,26 +31,17 @@ pub(super) fn helm_release(service: &Service) -> Option<&String> {
 pub(super) fn check_helm(service: &Service) -> Option<Objection> {
     let measured = format!("service/{} belongs to the Helm release {}", service.meta.name, helm_release(service)?);
     let rule = format!("with another selector than in the chart, {HELM_UPGRADE}");
-    let objection = Objection::new("gitops", ObjectionKind::Permanent, measured, rule);
-    Some(objection.hint("select the new primary in the chart, or switch back, before the next upgrade").allow("gitops"))
+    let objection = Rule::Gitops.permanent(measured).limit(rule);
+    Some(objection.hint("select the new primary in the chart, or switch back, before the next upgrade"))
 }
 
 /// Refuses to change a Service that Argo CD or Flux would revert: clients would be sent to the old primary again.
 pub(super) fn check_service_owner(service: &Service) -> Option<Objection> {
     let owner = gitops_owner(&service.meta, "/Service")?;
     let measured = format!("service/{} is managed by {} ({})", service.meta.name, owner.title, owner.by);
-    let objection = Objection::new(
-        "gitops",
-        ObjectionKind::Permanent,
-        measured,
-        "a reverted Service would send clients to the old primary",
-    );
+    let objection = Rule::Gitops.permanent(measured).limit("a reverted Service would send clients to the old primary");
     let source = owner.instead.unwrap_or_else(|| "its source".to_owned());
-    Some(
-        objection
-            .hint(format!("set the new primary in {source} at the same time, or suspend its synchronization"))
-            .allow("gitops"),
-    )
+    Some(objection.hint(format!("set the new primary in {source} at the same time, or suspend its synchronization")))
 }
 
 #[cfg(test)]

@@ -2,8 +2,8 @@
 //!
 //! They hold while one step follows the other. After a `resume`, a long wait or a suspend, anybody may have changed the cluster.
 
-use crate::model::PodName;
-use crate::plan::{Check, Effect, EngineCheck, Goal, NEW_VOLUME, Plan, Step};
+use crate::model::{PodName, Rule};
+use crate::plan::{Check, Effect, EngineCheck, Goal, Plan, Step, VolumeChoice};
 
 /// Returns the checks that must still hold before the step at `index`, in addition to its own `requires`.
 pub fn invariants(plan: &Plan, index: usize) -> Vec<Check> {
@@ -57,7 +57,8 @@ fn invariants_of_goal(plan: &Plan, index: usize) -> Vec<Check> {
             // Check the replicas now, so that a long copy is not wasted on a run that a later step would stop.
             let mut later = plan.steps.iter().skip(index).flat_map(|step| &step.requires);
             let replicas = later.find(|check| matches!(check, Check::Replicas { .. })).cloned();
-            let may_restart = plan.point_of_no_return().is_some_and(|swap| index <= swap) || plan.allows(NEW_VOLUME);
+            let may_restart =
+                plan.point_of_no_return().is_some_and(|swap| index <= swap) || plan.volume == Some(VolumeChoice::New);
             earlier.iter().filter(|_| may_restart).filter_map(evicted_primary_not_replaced).chain(replicas).collect()
         }
         Goal::Promote { from: None, to, .. } => vec![no_second_primary(plan, to, None)],
@@ -80,12 +81,6 @@ fn no_second_primary(plan: &Plan, to: &PodName, from: Option<&PodName>) -> Check
     Check::NoPrimaryExcept { pods: fenced.chain(from).chain([to]).cloned().collect(), unless_managed: true }
 }
 
-/// The override for restoring a primary while the role of another member is unknown.
-pub const UNKNOWN_ROLE: &str = "unknown-role";
-
-/// The override of `resume --allow unknown-role`. It is not stored, and differs from the override with which a plan was made.
-pub const ROLES_CONFIRMED: &str = "roles-confirmed";
-
 /// The additional invariants of the step at `index` once a person has had the time to promote a member, or to change the database.
 pub fn invariants_after_absence(plan: &Plan, index: usize) -> Vec<Check> {
     let mut checks = Vec::from_iter(roles_known(plan, index));
@@ -100,7 +95,7 @@ pub fn invariants_after_absence(plan: &Plan, index: usize) -> Vec<Check> {
 /// If the step at `index` leads to a writable member, an unknown role counts as a primary. This is not checked while one step follows the
 /// other: a member that fails must not prolong the pause of writes.
 fn roles_known(plan: &Plan, index: usize) -> Option<Check> {
-    if plan.allows(ROLES_CONFIRMED) {
+    if plan.accepts(Rule::NotPromoted) {
         return None;
     }
     let pods = match &plan.goal {
@@ -112,9 +107,7 @@ fn roles_known(plan: &Plan, index: usize) -> Option<Check> {
             let may_be_primary = |check| matches!(check, Check::NoPrimaryExcept { .. } | Check::NotReplaced { .. });
             checks.into_iter().any(may_be_primary).then(|| vec![pod.clone()])?
         }
-        Goal::Undo { .. } if !plan.allows(UNKNOWN_ROLE) => {
-            plan.steps.get(index)?.requires.iter().find_map(restored_primary)?
-        }
+        Goal::Undo { .. } => plan.steps.get(index)?.requires.iter().find_map(restored_primary)?,
         Goal::Promote { .. }
         | Goal::ScaleDown { .. }
         | Goal::ScaleUp { .. }
@@ -122,8 +115,7 @@ fn roles_known(plan: &Plan, index: usize) -> Option<Check> {
         | Goal::Resize(_)
         | Goal::Snapshot
         | Goal::Restart { .. }
-        | Goal::Rollout { .. }
-        | Goal::Undo { .. } => return None,
+        | Goal::Rollout { .. } => return None,
     };
     Some(Check::OtherRolesKnown { pods })
 }

@@ -1,17 +1,15 @@
 //! Evaluates the checks of a plan.
 
-use super::objections::without_overridden;
 use super::promote::{self, clients, failover};
 use super::scale::objections::scale_down_objections;
 use super::scale::{down, up};
 use super::{Situation, migrate, resize, restart};
 use crate::analyze::Criteria;
 use crate::model::{
-    AddressList, Code, HELPER_LABEL, Known, Node, NodeName, Outcome, Phase, Pod, PodName, Probe, Resource, Snapshot,
+    AddressList, Code, HELPER_LABEL, Known, Measure, Node, NodeName, Objection, ObjectionKind, Outcome, Phase, Pod,
+    PodName, Probe, Resource, Rule, Snapshot, Verdict,
 };
-use crate::plan::{
-    Check, Effect, Goal, Measure, NEW_VOLUME, OLD_VOLUME, ObjectRef, Objection, ObjectionKind, Plan, RunId, Verdict,
-};
+use crate::plan::{Check, Effect, Goal, ObjectRef, Plan, RunId, VolumeChoice};
 
 /// Finds the pod that a planned member has now; `None` if it does not exist, or has other volumes.
 pub fn current_pod<'s>(plan: &Plan, snapshot: &'s Snapshot, planned: &ObjectRef) -> Known<Option<&'s Pod>> {
@@ -50,7 +48,7 @@ fn writable_replica_except(situation: &Situation<'_>, pods: &[PodName]) -> Optio
 }
 
 fn may_be_replaced(situation: &Situation<'_>, pods: &[PodName]) -> bool {
-    !pods.iter().any(|pod| situation.is_primary(pod)) && situation.has_manual_roles()
+    !pods.iter().any(|pod| situation.is_primary(pod)) && situation.topology.has_manual_roles()
 }
 
 /// Analyzes the StatefulSet of a plan with the settings that it was made with.
@@ -76,7 +74,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::MinReplicas { are } => has_replicas(situation, situation.workload.replicas.max(*are)),
         Check::UnlessScaledDown { from, .. } if situation.workload.replicas < *from => Verdict::Holds,
         Check::Primary { pod } => is_primary(situation, pod),
-        Check::NoPrimaryExcept { unless_managed: true, .. } if !situation.has_manual_roles() => Verdict::Holds,
+        Check::NoPrimaryExcept { unless_managed: true, .. } if !situation.topology.has_manual_roles() => Verdict::Holds,
         Check::NoPrimaryExcept { pods, .. } => has_no_primary_except(situation, pods),
         Check::NotReplaced { pod } => is_not_replaced(situation, plan, pod),
         Check::OtherRolesKnown { pods } => are_other_roles_known(situation, pods),
@@ -87,14 +85,14 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::NewVolumesUnused(relocation) => migrate::are_new_volumes_unused(situation.snapshot, plan, relocation),
         Check::ClaimGone { claim } => is_claim_deleted(situation.snapshot, claim),
         Check::ClaimsKept { claims } => down::are_claims_kept(situation.snapshot, claims),
-        Check::NodeStable { node } => judge_objections(migrate::check_node_stable(situation, &node.uid).as_slice()),
+        Check::NodeStable { node } => Verdict::from_iter(migrate::check_node_stable(situation, &node.uid)),
         Check::VolumeGone { volume } => is_volume_deleted(situation.snapshot, volume),
         Check::OtherPrimary { pod } => has_other_primary(situation, pod),
         Check::VolumeReachable { volume } => is_volume_reachable(situation.snapshot, volume),
         Check::VolumeKept { volume } => is_volume_kept(situation.snapshot, volume),
         Check::SafeToRemove { pod } => is_safe_to_remove(situation, pod, plan),
         Check::SafeToAdd { pod, revision, deletes_pvcs } => {
-            judge_objections(&up::recheck(situation, plan, (pod, revision, *deletes_pvcs)))
+            Verdict::from_iter(up::recheck(situation, plan, (pod, revision, *deletes_pvcs)))
         }
         Check::InSync { pod } => up::is_in_sync(situation, pod),
         Check::Selects { service, key, value } => clients::service_selects(situation, service, key, value),
@@ -104,15 +102,15 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::Labelled { pod, key, value } => has_label(situation.member(plan, pod), pod, key, value.as_deref()),
         Check::Annotated { key, value } => is_annotated(situation, key, value),
         Check::DataLossAtMost { pod, transactions } => failover::is_loss_at_most(situation, plan, pod, *transactions),
-        Check::SafeToPromote { pod } => judge_objections(&promote::recheck(situation, pod, plan)),
-        Check::NoNewRisks { pod } => judge_objections(&promote::new_risks(situation, pod, plan)),
-        Check::SafeToMove { pod, to } => judge_objections(&migrate::recheck(situation, pod, to.as_ref(), plan)),
+        Check::SafeToPromote { pod } => Verdict::from_iter(promote::recheck(situation, pod, plan)),
+        Check::NoNewRisks { pod } => Verdict::from_iter(promote::new_risks(situation, pod, plan)),
+        Check::SafeToMove { pod, to } => Verdict::from_iter(migrate::recheck(situation, pod, to.as_ref(), plan)),
         Check::Reattached { pod, from, to, volumes } => {
             migrate::is_reattached(situation, pod, from, to.as_ref(), volumes)
         }
         Check::ScheduledOn { pod, to, claims } => migrate::is_scheduled_on(situation, pod, to.as_ref(), claims),
         Check::RunsOn { pod, to, claims } => migrate::runs_on(situation, pod, to.as_ref(), claims),
-        Check::OtherCopies { pod } => judge_objections(migrate::check_other_copies(situation, pod).as_slice()),
+        Check::OtherCopies { pod } => Verdict::from_iter(migrate::check_other_copies(situation, pod)),
         Check::Resize(check) => resize::judge(check, plan, situation),
         Check::Cordoned { node, cordoned } => is_cordoned(situation, node, *cordoned),
         Check::NodeReady { node } => judge_node(situation, node, |found| (!found.is_ready()).then_some("is NotReady")),
@@ -155,7 +153,13 @@ fn are_other_roles_known(situation: &Situation<'_>, pods: &[PodName]) -> Verdict
 
 /// Fails immediately if data arrived after the drain: waiting would not remove it.
 fn is_still_empty(is_empty: Verdict) -> Verdict {
-    if let Verdict::NotYet { why, measure: Some(Measure { remaining: 1.., .. }) } = &is_empty {
+    if let Verdict::Fails(Objection {
+        kind: ObjectionKind::Transient,
+        measured: why,
+        measure: Some(Measure { remaining: 1.., .. }),
+        ..
+    }) = &is_empty
+    {
         return Verdict::broken(format!(
             "{why}: this data arrived after the drain and would be lost; run `undo`, then start a new removal"
         ));
@@ -219,7 +223,7 @@ fn pods_exist(situation: &Situation<'_>, pods: &[PodName]) -> Verdict {
 
 fn is_pod_deleted(situation: &Situation<'_>, plan: &Plan, pod_ref: &ObjectRef) -> Verdict {
     // Such a failover needs the confirmation of the kubelet before it promotes.
-    let relies_on_node = plan.is_failover() && plan.can_wait_from.is_none() && situation.has_manual_roles();
+    let relies_on_node = plan.is_failover() && plan.can_wait_from.is_none() && situation.topology.has_manual_roles();
     judge_deleted(situation.snapshot.pod(&pod_ref.uid), |pod| {
         let mut nodes = situation.snapshot.nodes.iter().filter(|node| Some(node.name()) == pod.node);
         if let Some(node) = nodes.find(|node| relies_on_node && !node.is_ready()) {
@@ -357,7 +361,7 @@ fn helper_pod_succeeded(situation: &Situation<'_>, name: &str, run: &RunId) -> V
 }
 
 fn is_primary(situation: &Situation<'_>, pod: &PodName) -> Verdict {
-    if situation.is_primary(pod) || !situation.has_manual_roles() {
+    if situation.is_primary(pod) || !situation.topology.has_manual_roles() {
         return Verdict::Holds;
     }
     match situation.topology.member(pod).and_then(|member| member.role.value()) {
@@ -376,12 +380,14 @@ fn has_no_primary_except(situation: &Situation<'_>, pods: &[PodName]) -> Verdict
 
 pub(super) fn is_not_replaced(situation: &Situation<'_>, plan: &Plan, pod: &PodName) -> Verdict {
     // With another volume, the member gets the role that is stored there.
-    let keeps_volume = !plan.allows(OLD_VOLUME) && !plan.allows(NEW_VOLUME);
+    let keeps_volume = matches!(plan.volume, None | Some(VolumeChoice::Current)) && !plan.accepts(Rule::OldRole);
     if keeps_volume && situation.topology.member(pod).is_some_and(|member| member.role.value().is_some()) {
         return Verdict::Holds;
     }
     let verdict = has_no_primary_except(situation, std::slice::from_ref(pod));
-    let Verdict::Broken { why } = verdict else { return verdict };
+    let Verdict::Fails(Objection { kind: ObjectionKind::Permanent, measured: why, .. }) = verdict else {
+        return verdict;
+    };
     Verdict::broken(format!("{why}: {pod} would start as a second primary"))
 }
 
@@ -435,7 +441,7 @@ fn is_claim_deleted(snapshot: &Snapshot, claim_ref: &ObjectRef) -> Verdict {
 
 /// Runs the safety checks of a removal again. Only the highest ordinal can be removed.
 fn is_safe_to_remove(situation: &Situation<'_>, pod: &PodName, plan: &Plan) -> Verdict {
-    let (set, allowed) = (situation.workload, &plan.overrides);
+    let set = situation.workload;
     let highest = set.ordinals().next_back().map(|ordinal| set.pod_name(ordinal));
     if highest.as_ref() != Some(pod) {
         return Verdict::broken(format!("{pod} does not have the highest ordinal of {} replicas", set.replicas));
@@ -443,32 +449,20 @@ fn is_safe_to_remove(situation: &Situation<'_>, pod: &PodName, plan: &Plan) -> V
     // If the whole database stops, the members that remain for a moment need no replica and no quorum.
     let stops_all = matches!(plan.goal, Goal::ScaleDown { to: 0, .. }) && situation.remaining(0).next().is_none();
     let replicas = if stops_all { 0 } else { set.replicas.saturating_sub(1) };
-    let mut objections = scale_down_objections(situation, replicas, allowed);
+    let mut objections = scale_down_objections(situation, replicas);
     let removal = down::removal(situation, pod, replicas, None);
     if removal.still_empty.is_some() && !expects_member(plan, pod) {
         return Verdict::broken(format!("{pod} has joined its cluster since the plan was made"));
     }
-    objections.extend(without_overridden(removal.objections, allowed));
+    objections.extend(removal.objections);
     if !plan.steps.iter().any(|step| matches!(step.effect, Effect::DeleteClaim { .. })) {
-        objections.extend(super::scale::objections::check_data_kept(situation, replicas, allowed));
+        objections.extend(super::scale::objections::check_data_kept(situation, replicas));
     }
-    judge_objections(&objections)
+    Verdict::from_iter(plan.overrides().remaining(objections))
 }
 
 /// Whether a plan takes the member of a pod out of its cluster. It does not if the member was out already.
 fn expects_member(plan: &Plan, pod: &PodName) -> bool {
     let steps = plan.steps.iter().filter(|step| step.requires.contains(&Check::SafeToRemove { pod: pod.clone() }));
     steps.flat_map(|step| &step.requires).any(|check| matches!(check, Check::StillEmpty(_)))
-}
-
-pub(super) fn judge_objections(objections: &[Objection]) -> Verdict {
-    objections.iter().map(to_verdict).fold(Verdict::Holds, Verdict::and)
-}
-
-fn to_verdict(objection: &Objection) -> Verdict {
-    match objection.kind {
-        ObjectionKind::Permanent => Verdict::broken(format!("{} ({})", objection.measured, objection.rule)),
-        ObjectionKind::Unknown => Verdict::unknown(objection.measured.clone()),
-        ObjectionKind::Transient => Verdict::not_yet(objection.measured.clone()),
-    }
 }

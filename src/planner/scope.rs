@@ -6,9 +6,6 @@ use crate::engine;
 use crate::model::{AddressList, Pod, PodName, Snapshot, Volume, Workload, helper_pod_name, is_name, parse_ordinal};
 use crate::plan::{Effect, EndpointTarget, ObjectRef, Plan, Relocation, RequiredReads, ResizeEffect};
 
-/// The override for a stored plan that refers to something whose relation to its StatefulSet cannot be verified.
-pub const OUT_OF_SCOPE: &str = "out-of-scope";
-
 /// Checks what needs no cluster: the plan has only known operations with valid arguments, and names only members of its StatefulSet.
 ///
 /// # Errors

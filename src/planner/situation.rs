@@ -6,8 +6,8 @@ use crate::analyze::report::{Head, PodState, Report, Row};
 use crate::analyze::{AnalysedDatabase, Analysis, Criteria};
 use crate::engine::{self, Engine, ProbeAnswers, RemovalRequest};
 use crate::model::{
-    Claim, ClaimName, ContainerName, Known, Namespace, NodeName, Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource,
-    Role, Snapshot, Topology, Uid, Volume, Workload, retained_for,
+    Accepted, Claim, ClaimName, ContainerName, Known, Namespace, NodeName, Objection, Pod, PodName, ProbeOutput,
+    RETAINED_LABEL, Resource, Role, Snapshot, Topology, Uid, Volume, Workload, retained_for,
 };
 use crate::plan::{FORMAT, Goal, ObjectRef, Plan, RunId, WorkloadRef};
 
@@ -48,7 +48,7 @@ impl<'a> Situation<'a> {
     }
 
     /// Makes a plan without notes. The caller adds the steps.
-    pub(super) fn plan(&self, id: RunId, now: Timestamp, goal: Goal, overrides: &[String]) -> Plan {
+    pub(super) fn plan(&self, id: RunId, now: Timestamp, goal: Goal, accepted: Vec<Accepted>) -> Plan {
         let set = self.workload;
         let is_mounted = |claim: &&Claim| {
             let uses = |pod: &Pod| self.owns_pod(pod) && pod.claims.iter().any(|(_, name)| name.0 == claim.meta.name);
@@ -65,7 +65,9 @@ impl<'a> Situation<'a> {
             container: self.container.map(str::to_owned),
             probe_timeout: None,
             max_lag_bytes: self.max_lag_bytes,
-            overrides: overrides.to_vec(),
+            accepted,
+            unverified: false,
+            volume: None,
             summary: String::new(),
             notes: Vec::new(),
             confirmations: Vec::new(),
@@ -127,17 +129,9 @@ impl<'a> Situation<'a> {
         self.is_primary(pod) && (self.is_sharded() || self.topology.primaries().count() == 1)
     }
 
-    /// Whether there is one primary without automatic failover: no shards, peers or failover manager.
-    pub(super) fn has_manual_roles(&self) -> bool {
-        self.engine.promoter.is_some()
-            && !self.is_sharded()
-            && !self.topology.is_peer_cluster()
-            && !self.has_failover_manager()
-    }
-
-    /// Whether a failover manager decides who accepts writes, so that an old primary may start again at any time.
-    pub(super) fn has_failover_manager(&self) -> bool {
-        self.engine.promoter.as_ref().is_some_and(|promoter| self.with_answers(promoter.has_failover_manager))
+    /// The evidence of a failover manager that this program cannot ask.
+    pub(super) fn other_manager(&self) -> Option<Objection> {
+        self.with_answers(self.engine.promoter.as_ref()?.other_manager)
     }
 
     /// The name with the namespace: `statefulset/db in shop`.

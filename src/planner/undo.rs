@@ -4,11 +4,11 @@ use jiff::Timestamp;
 
 use super::invariants::evicted_primary_not_replaced;
 use crate::engine::MemberServer;
-use crate::model::{PodName, Snapshot};
+use crate::model::{Objection, PodName, Rule, Snapshot, Verdict};
 use crate::phrase::kubectl;
 use crate::plan::{
     AppliedWhen, Check, Effect, EngineCheck, Goal, ObjectRef, Plan, Progress, RelocatedClaim, ResizeCheck,
-    ResizeEffect, Resized, RestartCheck, Run, RunId, Stage, Step, Timeout, UNVERIFIED, Undo, Verdict, When,
+    ResizeEffect, Resized, RestartCheck, Run, RunId, Stage, Step, Timeout, Undo, VolumeChoice, When,
 };
 
 /// The minimum timeout of a step. A short timeout of the run may be why it stopped, and must not stop the undo as well.
@@ -88,8 +88,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     steps.extend(disconnect_from_candidate(run));
     Plan {
         made_at: now,
-        // The risks that were accepted for the run are not those of its undo.
-        overrides: run.plan.overrides.iter().filter(|word| *word == UNVERIFIED).cloned().collect(),
+        unverified: run.plan.unverified,
         notes,
         ..run.plan.sibling(id, Goal::Undo { of: run.plan.id.clone() }, steps)
     }
@@ -120,7 +119,7 @@ pub fn lost_source(runs: &[&Run], member: &PodName, snapshot: &Snapshot) -> Opti
     let sources: Vec<_> = own.flat_map(|one| &one.sources).filter(|one| !is_relocated(one)).cloned().collect();
     match super::scale::down::are_claims_kept(snapshot, &sources) {
         Verdict::Holds => None,
-        Verdict::NotYet { why, .. } | Verdict::Unknown { why } | Verdict::Broken { why } => Some(why),
+        Verdict::Fails(Objection { measured: why, .. }) => Some(why),
     }
 }
 
@@ -258,4 +257,42 @@ fn still_replicating(step: &Step) -> Vec<Check> {
         .filter(|check| relocation.empty && matches!(check, Check::Engine(_)))
         .filter_map(until_evicted)
         .collect()
+}
+
+/// Refuses to undo a run after its point of no return.
+pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
+    // The target node may have failed before the member has started there.
+    let can_return = run.is_unfinished() && undo.stage(Stage::SwapBack).is_some();
+    let is_decided = can_return && matches!(undo.volume, Some(VolumeChoice::Old | VolumeChoice::Current));
+    let why = run.irreversible_reason().filter(|_| !is_decided)?;
+    let past = format!("run {} is past its point of no return", run.plan.id);
+    let refuse = |measured: String| Rule::Irreversible.permanent(measured);
+    // Text from a journal is never a hint.
+    Some(if let Goal::Promote { from: Some(from), failover: false, .. } = &run.plan.goal {
+        let set = &run.plan.workload;
+        let command = kubectl("stateful promote {} --to {} -n {}", &[&set.name, from, &set.namespace]);
+        let when = if run.is_unfinished() { "once it has finished, " } else { "" };
+        refuse(past).hint(format!("{when}switch back with `{command}`"))
+    } else if run.plan.is_failover() {
+        refuse(format!("{past}: the old primary can only return as a replica"))
+    } else {
+        let hint = can_return.then(|| "to start it with its older data on its old node, pass --volume old".to_owned());
+        Objection { hint, ..refuse(format!("{past}: {why}")) }
+    })
+}
+
+/// The reasons against an undo that its journal shows.
+pub fn undo_risks(run: &Run, undo: &Plan) -> Vec<Objection> {
+    let old_role = run.rebuilt_with_unknown_role().map(|member| {
+        let measured = format!(
+            "{member} was no working replica when it was rebuilt: on its old volume, it may start as a second primary"
+        );
+        Rule::OldRole.permanent(measured).hint("if it was a replica")
+    });
+    let stale = run
+        .stale_primary_risk()
+        .map(|why| Rule::StaleData.permanent(why).hint("to discard the newer data of the replicas"));
+    let nothing =
+        (undo.steps.is_empty() && !undo.notes.is_empty()).then(|| Rule::Irreversible.permanent(undo.notes.join("; ")));
+    [old_role, stale, nothing].into_iter().flatten().collect()
 }

@@ -2,7 +2,8 @@
 
 use super::Refusal;
 use crate::engine::{self, Engine};
-use crate::plan::{Goal, Objection, ObjectionKind, Plan, UNVERIFIED};
+use crate::model::{Objection, Rule};
+use crate::plan::{Goal, Plan};
 
 /// Returns the plan if its engine was tested on a real cluster, or if `unverified` is set: it is marked then.
 ///
@@ -23,7 +24,7 @@ pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan,
         return Ok(plan);
     };
     if unverified {
-        plan.overrides.push(UNVERIFIED.to_owned());
+        plan.unverified = true;
         return Ok(plan);
     }
     let Plan { goal, workload, .. } = plan;
@@ -34,7 +35,8 @@ pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan,
 /// The reason against an operation that was never tested with an engine.
 pub fn unverified_objection(engine: &Engine) -> Objection {
     let measured = format!("this operation was never tested on a real cluster of {}", engine.title);
-    Objection::new("unverified", ObjectionKind::Permanent, measured, "untested operations need --unverified")
+    Rule::Unverified
+        .permanent(measured)
         .hint("review the plan with `--unverified --dry-run`, try it on a test cluster, then pass --unverified")
 }
 
@@ -63,7 +65,7 @@ mod tests {
                 require_verified_engine(plan.clone(), false),
                 require_verified_engine(plan.clone(), true).expect("a plan"),
             );
-            assert_eq!(with_flag.is_unverified(), !engine.is_verified, "{}", engine.name);
+            assert_eq!(with_flag.unverified, !engine.is_verified, "{}", engine.name);
             match without_flag {
                 Ok(same) => assert!(engine.is_verified && same == plan, "{}", engine.name),
                 Err(refusal) => {

@@ -3,9 +3,8 @@
 use super::style::{BAD, DIM, GOOD, HEADLINE, PLAIN};
 use super::table::{self, Cell, Column, OPTIONAL_RANK};
 use super::{Layout, Screen};
-use crate::model::{Known, SyncState};
+use crate::model::{Known, Objection, SyncState};
 use crate::phrase;
-use crate::plan::Objection;
 use crate::planner::Candidate;
 
 /// Writes the candidates and marks `chosen`.

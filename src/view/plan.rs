@@ -1,5 +1,7 @@
 //! A plan before and after its execution.
 
+use itertools::Itertools;
+
 use super::Screen;
 use super::paragraph::Paragraph;
 use super::style::{BAD, DIM, GOOD, HEADLINE, PLAIN, WARNING};
@@ -46,7 +48,8 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
             line(&mut out, &format!("--- {} ---", downtime_markers(plan).1), screen);
         }
     }
-    out += &(notes(&plan.notes, screen) + &notes(&plan.interim_notes, screen));
+    let accepted: Vec<String> = plan.accepted.iter().map(ToString::to_string).unique().collect();
+    out += &(notes(&accepted, screen) + &notes(&plan.notes, screen) + &notes(&plan.interim_notes, screen));
     if detail == Detail::Effect {
         let body = "-o wide shows the checks, the timeout and the undo of each step";
         Paragraph { prefix: "  ", prefix_style: PLAIN, body, body_style: DIM, indent: 4 }.write(&mut out, screen);
@@ -131,7 +134,7 @@ fn headline(plan: &Plan) -> String {
     };
     let headline =
         format!("plan for statefulset/{} in namespace {}: {goal}", plan.workload.name, plan.workload.namespace);
-    if !plan.is_unverified() {
+    if !plan.unverified {
         return headline;
     }
     format!("UNVERIFIED {headline}; never tested on a real cluster of {}", plan.engine)

@@ -9,10 +9,10 @@ use crate::planner::Refusal;
 pub fn refusal(refusal: &Refusal, screen: &Screen) -> String {
     let mut out = String::new();
     for objection in &refusal.objections {
-        let allow = objection.allow.map(|word| format!("override with --allow {word}"));
+        let allow = objection.rule.allow().map(|word| format!("override with --allow {word}"));
         let lines = [
             ("  reason    ", Some(&objection.measured)),
-            ("  rule      ", Some(&objection.rule)),
+            ("  rule      ", Some(&objection.limit)),
             ("  fix       ", objection.hint.as_ref()),
             (if objection.hint.is_some() { "  or        " } else { "  to force  " }, allow.as_ref()),
         ];

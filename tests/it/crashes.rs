@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kubectl_stateful::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use kubectl_stateful::execute::{ExecutionOptions, Interrupt, StopReason, execute};
+use kubectl_stateful::model::{Allow, Overrides};
 use kubectl_stateful::plan::{
     AppliedWhen, Check, Consent, Effect, Event, JournalEntry, JournalEvent, Plan, Progress, Run, RunId, RunStatus,
     Step, Timeout, Undo, When, WritePause,
@@ -25,7 +26,7 @@ pub(crate) fn plan(cluster: &FakeCluster) -> Plan {
         to: TO,
         to_zero: false,
         delete_pvcs: false,
-        allowed: vec!["no-drain".to_owned()],
+        overrides: Overrides::Given(vec![Allow::DataLoss]),
         step_timeout: None,
         throttle: None,
     };

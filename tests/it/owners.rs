@@ -7,7 +7,7 @@ use kubectl_stateful::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, pods_only_opera
 use kubectl_stateful::archive;
 use kubectl_stateful::cluster::Scope;
 use kubectl_stateful::collect::not_found_message;
-use kubectl_stateful::model::{Autoscaler, Snapshot, Workload};
+use kubectl_stateful::model::{Allow, Autoscaler, Overrides, Snapshot, Workload};
 use kubectl_stateful::plan::{Plan, RunId};
 use kubectl_stateful::planner::{Refusal, ScaleDown, Situation, scale_down};
 
@@ -38,19 +38,20 @@ fn situation(snapshot: &Snapshot) -> Situation<'_> {
 }
 
 /// Plans a scale-down by one member with these overrides.
-fn plan_scale_down(snapshot: &Snapshot, allowed: &[&str]) -> Result<Plan, Refusal> {
-    let allowed = ["no-drain"].iter().chain(allowed).map(|word| (*word).to_owned()).collect();
-    let request = ScaleDown { to: 2, to_zero: false, delete_pvcs: false, allowed, step_timeout: None, throttle: None };
+fn plan_scale_down(snapshot: &Snapshot, allowed: &[Allow]) -> Result<Plan, Refusal> {
+    let overrides = Overrides::Given([&[Allow::DataLoss], allowed].concat());
+    let request =
+        ScaleDown { to: 2, to_zero: false, delete_pvcs: false, overrides, step_timeout: None, throttle: None };
     scale_down(&situation(snapshot), &request, RunId("one".to_owned()), snapshot.taken_at)
 }
 
 /// The result of [`plan_scale_down`] in words: the notes of the plan, or the alternatives to a refused one.
-fn describe_scale_down(snapshot: &Snapshot, allowed: &[&str]) -> String {
+fn describe_scale_down(snapshot: &Snapshot, allowed: &[Allow]) -> String {
     match plan_scale_down(snapshot, allowed) {
         Ok(plan) => ["planned".to_owned()].into_iter().chain(plan.notes).collect::<Vec<_>>().join("; "),
         Err(refusal) => {
             let hints = refusal.objections.iter().map(|one| {
-                let allow = one.allow.map(|word| format!(" (--allow {word})")).unwrap_or_default();
+                let allow = one.rule.allow().map(|word| format!(" (--allow {word})")).unwrap_or_default();
                 format!("{}{allow}", one.hint.clone().unwrap_or_default())
             });
             format!("refused; {}", hints.collect::<Vec<_>>().join("; "))
@@ -80,15 +81,15 @@ fn managers_are_detected_and_reported_with_an_alternative() {
       smaller  refused; change numberOfInstances of postgresql/acid-owned
       primary  run `patronictl switchover` in one of its pods
     by-argo: Argo CD (annotation argocd.argoproj.io/tracking-id)
-      smaller  refused; change the source of application shop (--allow gitops)
+      smaller  refused; change the source of application shop (--allow revert)
     by-argo-label: Argo CD (label argocd.argoproj.io/instance=shop)
-      smaller  refused; change the source of application shop (--allow gitops)
+      smaller  refused; change the source of application shop (--allow revert)
     by-hand: no manager
       smaller  planned
     by-helmrelease: Flux (label helm.toolkit.fluxcd.io/name=db)
-      smaller  refused; change the source of helmrelease/db (--allow gitops)
+      smaller  refused; change the source of helmrelease/db (--allow revert)
     by-kustomize: Flux (label kustomize.toolkit.fluxcd.io/name=apps)
-      smaller  refused; change the source of kustomization/apps (--allow gitops)
+      smaller  refused; change the source of kustomization/apps (--allow revert)
     cache-redis-node: Helm (label app.kubernetes.io/managed-by=Helm)
       smaller  planned; Helm scales it up to 3 again with the next upgrade, unless replica.replicaCount in the values of release cache is changed to 2
     copied-along: no manager
@@ -134,7 +135,7 @@ fn managers_are_detected_and_reported_with_an_alternative() {
 fn the_plan_warns_that_gitops_reverts_it() {
     let argo = sets().into_iter().find(|set| set.meta.name == "by-argo").unwrap();
     let note = "planned; Argo CD scales it up to 3 again, unless the source of application shop is changed to 2";
-    assert_eq!(describe_scale_down(&snapshot_like(&argo), &["gitops"]), note);
+    assert_eq!(describe_scale_down(&snapshot_like(&argo), &[Allow::Revert]), note);
 }
 
 #[test]
@@ -150,13 +151,13 @@ fn autoscalers_are_reported_with_the_command_that_pauses_them() {
         snapshot.autoscalers = vec![scaler];
         snapshot
     };
-    let edit = "refused; pause it first: `kubectl edit horizontalpodautoscaler/web -n shop` (--allow autoscaler)";
+    let edit = "refused; pause it first: `kubectl edit horizontalpodautoscaler/web -n shop` (--allow revert)";
     assert_eq!(describe_scale_down(&scaled(&[]), &[]), edit);
     let keda = scaled(&[("scaledobject.keda.sh/name", "load")]);
     let pause = "kubectl annotate scaledobject load autoscaling.keda.sh/paused=true -n shop";
-    assert_eq!(describe_scale_down(&keda, &[]), format!("refused; pause it first: `{pause}` (--allow autoscaler)"));
+    assert_eq!(describe_scale_down(&keda, &[]), format!("refused; pause it first: `{pause}` (--allow revert)"));
     let note = "planned; hpa/web (KEDA ScaledObject load) scales web between 2 and 9 replicas";
-    assert_eq!(describe_scale_down(&keda, &["autoscaler"]), note);
+    assert_eq!(describe_scale_down(&keda, &[Allow::Revert]), note);
 }
 
 #[test]

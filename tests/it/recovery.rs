@@ -7,7 +7,7 @@ use std::time::Duration;
 use kubectl_stateful::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use kubectl_stateful::engine::SwitchoverPath::{self, Fast, Safe};
 use kubectl_stateful::execute::{Interrupt, StopReason, first_step_blocker};
-use kubectl_stateful::model::Snapshot;
+use kubectl_stateful::model::{Allow, Overrides, Rule, Snapshot};
 use kubectl_stateful::plan::{AppliedWhen, Effect, Event, JournalEntry, JournalEvent, Plan, Run, RunId, Step};
 use kubectl_stateful::planner::{self, AcceptedLoss, Migrate, Promote, ScaleDown, Situation};
 
@@ -88,16 +88,24 @@ fn plan(cluster: &FakeCluster, command: Command) -> Plan {
         let request = Promote { path, failover, verify_write: true, ..Promote::default() };
         planner::promote(&situation, &"db-1".into(), &request, id.clone(), now)
     };
-    let migration = Migrate { allowed: vec!["downtime".to_owned()], ..Migrate::default() };
-    let removal =
-        ScaleDown { to: 2, to_zero: false, delete_pvcs: true, allowed: Vec::new(), step_timeout: None, throttle: None };
+    let migration = Migrate { overrides: Overrides::Given(vec![Allow::Downtime]), ..Migrate::default() };
+    let removal = ScaleDown {
+        to: 2,
+        to_zero: false,
+        delete_pvcs: true,
+        overrides: Overrides::default(),
+        step_timeout: None,
+        throttle: None,
+    };
     let planned = match command {
         Command::ScaleDown => planner::scale_down(&situation, &removal, id, now),
         Command::Switchover(path, _) => promote(path, None),
         Command::Failover(_) => promote(SwitchoverPath::Auto, Some(AcceptedLoss::Confirm)),
         Command::Copy(member) => planner::migrate(&situation, &member.into(), &migration, id, now),
         Command::Reattach => planner::migrate(&situation, &"db-0".into(), &migration, id, now),
-        Command::Finish(_) => planner::finish(&situation, &"db-0".into(), &["diverged".to_owned()], id, now),
+        Command::Finish(_) => {
+            planner::finish(&situation, &"db-0".into(), &Overrides::Given(vec![Allow::DataLoss]), id, now)
+        }
         Command::PipeToNewPod => promote(Safe, None).map(|plan| {
             let Effect::Pipe { from, description, .. } = plan.steps[1].effect.clone() else { panic!("{plan:?}") };
             let (container, operation) = (from.container.clone(), from.operation.clone());
@@ -170,7 +178,7 @@ async fn undo(cluster: &FakeCluster, run: &mut Run) -> Result<(), String> {
     if plan.steps.is_empty() && !plan.notes.is_empty() {
         return Err(plan.notes.join("; "));
     }
-    first_step_blocker(&plan, cluster).await.unwrap().map_or(Ok(()), Err)?;
+    first_step_blocker(&plan, cluster).await.unwrap().map_or(Ok(()), |why| Err(why.to_string()))?;
     let primary = planner::restored_primary(run);
     primary.and_then(|pod| planner::possible_other_primary(&plan, &cluster.snapshot(), &pod)).map_or(Ok(()), Err)?;
     let result = outcome(start(cluster, &plan).await, &plan);
@@ -370,7 +378,7 @@ async fn a_repair_is_refused_while_the_member_that_a_failover_promoted_could_sta
     };
     let refusal = repair(Promote::default()).map(|plan| plan.map(|plan| plan.summary)).unwrap_err();
     assert!(refusal.objections[0].measured.starts_with("db-1 was promoted"), "{refusal:?}");
-    assert!(repair(Promote { allowed: vec!["unknown-role".to_owned()], ..Promote::default() }).is_ok());
+    assert!(repair(Promote { overrides: Overrides::Given(vec![Allow::UnknownRole]), ..Promote::default() }).is_ok());
 }
 
 /// `migrate --off-node` passes the same overrides to the plans of all StatefulSets.
@@ -378,9 +386,9 @@ async fn a_repair_is_refused_while_the_member_that_a_failover_promoted_could_sta
 async fn the_overrides_of_a_run_do_not_apply_to_its_undo() {
     let (cluster, command) = (FakeCluster::default(), Command::Copy("db-0"));
     prepare(&cluster, command, Act::Wait).await;
-    let plan = Plan { overrides: vec!["unknown-role".to_owned()], ..plan(&cluster, command) };
+    let plan = Plan { accepted: vec![Rule::NotPromoted.unknown("").into()], ..plan(&cluster, command) };
     let undo = planner::undo(&Run { plan, entries: Vec::new() }, RunId("two".to_owned()), jiff::Timestamp::UNIX_EPOCH);
-    assert_eq!(undo.overrides, [] as [String; 0]);
+    assert_eq!(undo.accepted, []);
 }
 
 #[tokio::test(start_paused = true)]

@@ -122,10 +122,10 @@ fn a_cluster_manager_is_removed(namespace: &Namespace) {
         is_green(report, 5) && row(report, "os-master-1")["safe"].to_string().contains("0 of 1 voter would remain")
     });
     let down = ["scale-down", "os-master", "--by", "1", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
-    namespace.refuses(&down, &["1 master-eligible node would remain", "--allow quorum"]);
-    namespace.changes(&[&down[..], &["--allow", "quorum", "--yes"]].concat());
+    namespace.refuses(&down, &["1 master-eligible node would remain", "--allow redundancy"]);
+    namespace.changes(&[&down[..], &["--allow", "redundancy", "--yes"]].concat());
     assert_no_exclusions(namespace);
-    let last = [&down[..], &["--allow", "quorum", "--to-zero"]].concat();
+    let last = [&down[..], &["--allow", "redundancy", "--to-zero"]].concat();
     namespace.refuses(&last, &["no master-eligible node would remain"]);
     proves("OpenSearch 2 -> 1 cluster managers: the vote moves first; data nodes do not count for the quorum");
 }

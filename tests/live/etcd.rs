@@ -18,7 +18,7 @@ pub(crate) fn is_healthy(report: &Value) -> bool {
 pub(crate) fn loses_its_majority(namespace: &Namespace, set: &str, process: &str) {
     let [first, second, third] = [0, 1, 2].map(|ordinal| format!("{set}-{ordinal}"));
     let is_server = |name: &str, _: &str| name == process;
-    let allowed = ["scale-down", set, "--replicas", "2", "--allow", "quorum"];
+    let allowed = ["scale-down", set, "--replicas", "2", "--allow", "redundancy"];
     let mut frozen = freeze(namespace, &second, is_server);
     let report = namespace.until(set, "two members with a quorum", |report| {
         let cluster = report["head"]["cluster"].as_str().unwrap_or_default();
@@ -110,12 +110,12 @@ fn the_leader_is_removed(namespace: &Namespace) {
     let down = ["scale-down", "etcd", "--replicas", "2"];
     let quorum = ["2 members would remain", "at least 3 members must remain to survive the loss of one"];
     namespace.refuses(&down, &quorum);
-    let planned = namespace.changes(&[&down[..], &["--allow", "quorum", "--dry-run"]].concat()).combined();
+    let planned = namespace.changes(&[&down[..], &["--allow", "redundancy", "--dry-run"]].concat()).combined();
     let planned = planned.split_whitespace().collect::<Vec<_>>().join(" ");
     for words in ["move the leader from etcd-2", "(member remove ", "can rejoin only as a new member"] {
         assert!(planned.contains(words), "no \"{words}\" in {planned}");
     }
-    namespace.changes(&[&down[..], &["--allow", "quorum", "--yes"]].concat());
+    namespace.changes(&[&down[..], &["--allow", "redundancy", "--yes"]].concat());
     assert_eq!(kept(namespace, "etcd-0"), "kept\n".repeat(10));
     assert_eq!(etcdctl(namespace, "etcd-0", &["member", "list"]).lines().count(), 2);
     let report = namespace.until_ready("etcd", 2);

@@ -101,7 +101,7 @@ fn a_failover_leaves_out_an_unreachable_replica_and_a_switchover_avoids_a_long_b
     let db = Database::start(POSTGRES, "absent");
     let replica = freeze(&db.namespace, "db-2", |name, _| name == "postgres");
     db.with_unresponsive("db-0", || {
-        let failover = "promote db --failover --accept-loss any --probe-timeout 2s --allow primary-running";
+        let failover = "promote db --failover --accept-loss any --probe-timeout 2s --allow data-loss";
         assert!(db.try_run(failover).stderr.contains("db-2 cannot be reached"));
         db.run(&format!("{failover},unreachable"));
     });

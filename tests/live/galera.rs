@@ -58,7 +58,7 @@ fn a_member_is_removed_and_added_again(namespace: &Namespace) {
     let down = ["scale-down", "ga", "--replicas", "2"];
     let quorum = ["2 members would remain", "at least 3 members must remain to survive the loss of one"];
     namespace.refuses(&down, &quorum);
-    namespace.changes(&[&down[..], &["--allow", "quorum", "--yes"]].concat());
+    namespace.changes(&[&down[..], &["--allow", "redundancy", "--yes"]].concat());
     for pod in ["ga-0", "ga-1"] {
         assert_eq!(GALERA.sql(namespace, pod, SIZE), "2");
     }
@@ -74,7 +74,7 @@ fn a_member_is_removed_and_added_again(namespace: &Namespace) {
 
 fn the_majority_is_lost(namespace: &Namespace) {
     let is_server = |name: &str, _: &str| name == GALERA.server;
-    let allowed = ["scale-down", "ga", "--replicas", "2", "--allow", "quorum"];
+    let allowed = ["scale-down", "ga", "--replicas", "2", "--allow", "redundancy"];
     let mut frozen = freeze(namespace, "ga-1", is_server);
     let report = namespace.until("ga", "two members in the Primary Component", |report| {
         report["head"]["cluster"] == "cluster of 2, Primary" && row(report, "ga-1")["role"]["unknown"].is_string()

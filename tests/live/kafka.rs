@@ -120,7 +120,7 @@ fn unthrottled_topic(namespace: &Namespace) -> String {
 }
 
 fn a_controller_is_removed_and_added_again(namespace: &Namespace) {
-    namespace.changes(&scale_down("kafka-controller", &["--allow", "quorum", "--throttle", "10MiB", "--yes"]));
+    namespace.changes(&scale_down("kafka-controller", &["--allow", "redundancy", "--throttle", "10MiB", "--yes"]));
     assert_eq!(voters(namespace), 2);
     unthrottled_topic(namespace);
     namespace.until_with("kafka", &LONG_PROBE_TIMEOUT, "only the brokers are safe to stop", |report| {

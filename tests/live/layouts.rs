@@ -58,7 +58,7 @@ fn a_former_primary_that_replays_the_binary_log_is_incomplete_and_no_candidate()
         assert_eq!(db.assert_healthy("a switchover"), primary);
     }
     db.run("scale-down maria --replicas 2");
-    let up = ["scale-up", "maria", "--replicas", "3", "--delete-pvcs", "--unverified", "--allow", "self-join"];
+    let up = ["scale-up", "maria", "--replicas", "3", "--delete-pvcs", "--unverified", "--allow", "split-brain"];
     db.namespace.refuses(&up, &["maria-2 may have been the primary"]);
     let forced = db.try_run(&format!("{},own-writes", up.join(" ")));
     assert!(forced.code == 5 && forced.stderr.contains("has skipped transactions"), "{forced:?}");

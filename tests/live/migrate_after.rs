@@ -83,7 +83,7 @@ fn one_of_two_claims_is_not_rebound(of: &Move<'_>) {
         of.namespace.patch("pvc/logs-web-0", &patch);
     };
     set_finalizers(r#", "example.com/held""#);
-    let begun = of.begin("the old pvc/logs-web-0 is terminating", &["--allow", "finalizer"]);
+    let begun = of.begin("the old pvc/logs-web-0 is terminating", &["--allow", "downtime"]);
     begun.signal("-INT");
     assert_ne!(begun.end().code, 0);
     eventually("the other PVC has its new volume", || {
@@ -98,7 +98,7 @@ fn one_of_two_claims_is_not_rebound(of: &Move<'_>) {
     assert_eq!(ended.code, 0, "{ended:?}");
     of.assert_on_source();
     assert_eq!(of.volumes(), before);
-    of.namespace.changes(&["migrate", "web-0", "--finish", "--yes", "--allow", "diverged"]);
+    of.namespace.changes(&["migrate", "web-0", "--finish", "--yes", "--allow", "data-loss"]);
     proves(
         "35: while one of two PVCs is not rebound, the member is not scheduled; undo gives it both old volumes again",
     );
@@ -131,13 +131,13 @@ fn it_does_not_start_on_the_target(of: &Move<'_>) {
     of.namespace.stateful(&["undo", "web", "--yes", "--take-over", "--abandon"]).ok();
     of.source.uncordon();
     let back = ["migrate", "web-0", "--to", &of.source.name, "--allow", "unknown-role"];
-    of.namespace.refuses(&back, &["web-0 is not ready", "--allow not-ready"]);
-    of.namespace.changes(&[&back[..], &["--allow", "not-ready", "--yes"]].concat());
+    of.namespace.refuses(&back, &["web-0 is not ready", "--allow crash"]);
+    of.namespace.changes(&[&back[..], &["--allow", "crash", "--yes"]].concat());
     of.target.uncordon();
     of.assert_on_source();
     assert_eq!(of.exec("cat /data/written-there"), "there\n");
     of.exec("rm /data/not-on-*");
-    of.namespace.changes(&["migrate", "web-0", "--finish", "--yes", "--allow", "diverged"]);
+    of.namespace.changes(&["migrate", "web-0", "--finish", "--yes", "--allow", "data-loss"]);
     proves("30: a member that does not start on the target can be migrated back with its new data");
 }
 

@@ -56,15 +56,15 @@ fn the_target_fails_before_the_member_starts(of: &Move<'_>) {
         "pvc/logs-web-0",
         r#"{"metadata": {"finalizers": ["kubernetes.io/pvc-protection", "example.com/held"]}}"#,
     );
-    let mut begun = of.begin("the old pvc/logs-web-0 is terminating", &["--allow", "finalizer"]);
+    let mut begun = of.begin("the old pvc/logs-web-0 is terminating", &["--allow", "downtime"]);
     let dead = of.target.kill();
     of.namespace.patch("pvc/logs-web-0", r#"{"metadata": {"finalizers": null}}"#);
     begun.wait_for_output(&format!("web-0 is starting on {}", of.target.name));
     begun.signal("-INT");
     begun.end();
     of.target.until_down();
-    of.namespace.refuses(&["undo", "web"], &["--allow old-volume"]);
-    let mut undo = Running::begin(of.namespace, &["undo", "web", "--yes", "--allow", "old-volume"]);
+    of.namespace.refuses(&["undo", "web"], &["--volume old"]);
+    let mut undo = Running::begin(of.namespace, &["undo", "web", "--yes", "--volume", "old"]);
     undo.wait_for_output("if that machine is off, run");
     let in_service = of.target.in_service_at_end();
     run("kubectl", &["taint", "node", &of.target.name, "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"])
@@ -76,7 +76,7 @@ fn the_target_fails_before_the_member_starts(of: &Move<'_>) {
     assert_eq!(undo.end().code, 0);
     of.assert_on_source();
     of.namespace.refuses(&["migrate", "web-0", "--finish"], &["may lack"]);
-    let finished = of.namespace.changes(&["migrate", "web-0", "--finish", "--yes", "--allow", "diverged"]);
+    let finished = of.namespace.changes(&["migrate", "web-0", "--finish", "--yes", "--allow", "data-loss"]);
     assert!(finished.stderr.contains("it has been unused for"), "{finished:?}");
     proves(
         "48: the target fails before the member has started there: it returns to its old volumes, and the new ones are retained",

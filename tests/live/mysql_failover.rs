@@ -44,7 +44,7 @@ fn primary_of_two_is_unresponsive(fixture: &Fixture) {
     freeze(namespace, &first, |name, _| name == family.server);
     let done = format!("failover {first} -> {second} done");
     let output = fixture.output(
-        &["--to", "1", "--yes", "--allow", "primary-running"],
+        &["--to", "1", "--yes", "--allow", "data-loss"],
         0,
         &["without data loss", "are saved in its data directory", &done],
     );

@@ -58,7 +58,7 @@ fn a_member_is_removed_and_added_again(namespace: &Namespace) {
     let down = ["scale-down", "gr", "--replicas", "2"];
     let quorum = ["2 members would remain", "at least 3 members must remain to survive the loss of one"];
     namespace.refuses(&down, &quorum);
-    namespace.changes(&[&down[..], &["--allow", "quorum", "--yes"]].concat());
+    namespace.changes(&[&down[..], &["--allow", "redundancy", "--yes"]].concat());
     assert_eq!(online(namespace, "gr-0"), "2");
     namespace.changes(&["undo", "gr", "--yes"]);
     namespace.until("gr", "three members that replicate", |report| has_primary(report, "gr-1"));

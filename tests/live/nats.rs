@@ -99,7 +99,7 @@ fn a_server_is_drained_and_removed(namespace: &Namespace) {
         "4 -> 3: its streams moved to the other servers with all messages and replicas, and the meta group no longer lists it",
     );
 
-    let again = ["scale-down", "nats", "--by", "1", "--allow", "quorum"];
+    let again = ["scale-down", "nats", "--by", "1", "--allow", "redundancy"];
     namespace.refuses(&again, &["2 servers would remain", "streams with more replicas: ORDERS"]);
     proves("a second server is not removed, because a stream has as many replicas as there are servers");
 }

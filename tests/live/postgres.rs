@@ -117,7 +117,7 @@ fn paused_replay_is_reported_as_lag(namespace: &Namespace) {
     });
     proves(format!("PostgreSQL itself measures the lag of db-1: {}", row(&lag, "db-1")["lag"]["bytes"]["value"]));
 
-    namespace.refuses(&DOWN, &["db-1 has replay paused", "--allow lag"]);
+    namespace.refuses(&DOWN, &["db-1 has replay paused", "--allow redundancy"]);
 
     namespace.sql("db-1", "SELECT pg_wal_replay_resume()");
     namespace.until("db", "db-1 caught up", |report| {

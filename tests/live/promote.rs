@@ -423,14 +423,16 @@ fn unsafe_switchovers_are_refused_and_a_plan_lists_the_transactions_that_it_ends
     let _idle = Session::open(&namespace, "db-0", "BEGIN; INSERT INTO unfinished VALUES (1);");
     let _long = Session::open(&namespace, "db-0", "BEGIN; INSERT INTO unfinished VALUES (2); SELECT pg_sleep(300);");
     leave_unarchived(&namespace);
-    namespace
-        .refuses(&["promote", "db", "--to", "1"], &["WAL files are waiting to be archived on db-0", "--allow archive"]);
+    namespace.refuses(
+        &["promote", "db", "--to", "1"],
+        &["WAL files are waiting to be archived on db-0", "--allow downtime"],
+    );
     proves("a switchover while WAL files wait for a failing archiver is refused, with their number");
     eventually("a transaction that is old", || {
-        let output = namespace.stateful(&["promote", "db", "--to", "1", "--allow", "archive", "--dry-run"]).combined();
+        let output = namespace.stateful(&["promote", "db", "--to", "1", "--allow", "downtime", "--dry-run"]).combined();
         if output.contains("a transaction on db-0 is ") { Ok(()) } else { Err(output) }
     });
-    let done = namespace.changes(&["promote", "db", "--to", "1", "--allow", "archive", "--yes"]);
+    let done = namespace.changes(&["promote", "db", "--to", "1", "--allow", "downtime", "--yes"]);
     let output = done.combined().split_whitespace().collect::<Vec<_>>().join(" ");
     for words in [
         "s old and will be rolled back",

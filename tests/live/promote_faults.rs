@@ -30,11 +30,8 @@ impl FaultyClient<'_> {
     /// Promotes a member, and returns the stopped processes of the primary. On a busy machine a member may be not ready for a moment, or have
     /// less data than another one, so the promotion is refused: it is then repeated, unless the injected fault caused the refusal.
     fn promote(&self, from: &str, kind: Kind, fault: Option<(u32, Fault)>) -> (CommandResult, Vec<String>) {
-        let how: &[&str] = if kind == Kind::Failover {
-            &["--failover", "--accept-loss", "any", "--allow", "primary-running"]
-        } else {
-            &[]
-        };
+        let how: &[&str] =
+            if kind == Kind::Failover { &["--failover", "--accept-loss", "any", "--allow", "data-loss"] } else { &[] };
         let words = [&["promote", "db", "--to", other(from), "--yes"], how].concat();
         eventually("a promotion that begins", || {
             let hung = match kind {

@@ -106,7 +106,7 @@ fn a_node_is_removed_and_added_again(namespace: &Namespace) {
     in_pod(namespace, "mq-0", &["rabbitmqctl", "delete_queue", "lone"]);
     proves("a node with the only replica of a queue is not removed, nor one of three replicas without --allow");
 
-    let allowed = [&DOWN[..], &["--allow", "quorum", "--yes"]].concat();
+    let allowed = [&DOWN[..], &["--allow", "redundancy", "--yes"]].concat();
     let change = eventually("a change that is not refused", || {
         let mut change = Running::begin(namespace, &allowed);
         if change.prints("(rabbitmq-upgrade drain): done") { Ok(change) } else { Err("refused".to_owned()) }
@@ -182,7 +182,7 @@ fn nodes_are_down(namespace: &Namespace) {
     proves("queues are available with one node down, but not with two: no pod is safe to stop in either case");
 
     in_pod(namespace, "mq-1", &["rabbitmqctl", "start_app"]);
-    let gone = [&DOWN[..], &["--allow", "quorum", "--allow", "unknown-role", "--yes"]].concat();
+    let gone = [&DOWN[..], &["--allow", "redundancy", "--allow", "unknown-role", "--yes"]].concat();
     let done = namespace.changes(&gone);
     assert!(done.combined().contains("stateful scale-up mq --by 1"), "{done:?}");
     has(namespace, "mq-1", 0..300);

@@ -86,7 +86,7 @@ fn a_replica_is_rebuilt_on_another_node_and_can_return_to_its_old_volume() {
     let refused = namespace.stateful(&back);
     assert!(refused.code == 4 && refused.stderr.contains("redis-2 is the primary"), "{refused:?}");
     proves("a rebuild is not undone if the member has become the primary");
-    namespace.changes(&["migrate", "redis-2", "--finish", "--yes", "--allow", "diverged"]);
+    namespace.changes(&["migrate", "redis-2", "--finish", "--yes", "--allow", "data-loss"]);
     assert_eq!(volume_state(&old), "");
     let refused = namespace.stateful(&back);
     assert!(refused.code == 4 && refused.stderr.contains(&format!("pv/{old} was deleted")), "{refused:?}");
@@ -105,9 +105,9 @@ fn a_run_stops_if_the_rebuilt_member_starts_as_a_master() {
     });
     let old = namespace.volume_of("data-redis-0");
     // With an empty volume, the start-up script of redis-0 configures a master.
-    namespace.refuses(&["rebuild", "redis-0"], &["--allow self-join"]);
+    namespace.refuses(&["rebuild", "redis-0"], &["--allow split-brain"]);
     let stopped = eventually("a run that stops", || {
-        let result = namespace.stateful(&["rebuild", "redis-0", "--allow", "self-join", "--yes"]);
+        let result = namespace.stateful(&["rebuild", "redis-0", "--allow", "split-brain", "--yes"]);
         if result.code == 5 { Ok(result) } else { Err(result.combined()) }
     });
     print_screen(&stopped.combined());
@@ -127,7 +127,7 @@ fn a_run_stops_if_the_rebuilt_member_starts_as_a_master() {
     namespace.changes(&["rebuild", "redis-2", "--yes"]);
     namespace.kubectl(&["delete", "pvc", "data-redis-0", "--wait=false"]).ok();
     namespace.refuses(&["undo", "redis"], &["the only copy"]);
-    namespace.refuses(&["rebuild", "redis-2", "--finish"], &["the only copy", "--allow diverged"]);
+    namespace.refuses(&["rebuild", "redis-2", "--finish"], &["the only copy", "--allow data-loss"]);
     namespace.recreate(&["redis-0"]);
     namespace.until_found("redis", "volume-last-copy");
     proves("after the PVC of the master was deleted, the old volume is neither overwritten nor deleted");
@@ -156,7 +156,7 @@ fn the_last_copy_is_kept_if_the_master_loses_its_volume_during_a_migration() {
     assert_eq!(namespace.stateful(&["rebuild", "redis-1", "--dry-run"]).code, 6, "the migration is unfinished");
     namespace.changes(&["resume", "redis", "--take-over", "--yes"]);
     namespace.until_found("redis", "volume-last-copy");
-    namespace.refuses(&["migrate", "redis-1", "--finish"], &["the only copy", "--allow diverged"]);
+    namespace.refuses(&["migrate", "redis-1", "--finish"], &["the only copy", "--allow data-loss"]);
     proves("neither undo nor --finish destroys the old volume, and status warns before and after resume");
 }
 
@@ -184,14 +184,14 @@ fn a_replica_whose_node_is_off_is_rebuilt_on_another_node() {
     );
     proves("a replica whose node is off was rebuilt on another one, and its old volume is kept");
 
-    let undo = namespace.stateful(&["undo", "redis", "--yes", "--allow", "old-volume"]);
+    let undo = namespace.stateful(&["undo", "redis", "--yes", "--volume", "old"]);
     assert!(undo.code == 4 && undo.stderr.contains("the member could not start"), "{undo:?}");
 
     drop(dead);
     source.backdate_readiness();
     namespace.refuses(&["rebuild", "redis-2", "--finish"], &["may lack"]);
     let finished = eventually("a node that has been back for a while", || {
-        let result = namespace.stateful(&["migrate", "redis-2", "--finish", "--yes", "--allow", "diverged"]);
+        let result = namespace.stateful(&["migrate", "redis-2", "--finish", "--yes", "--allow", "data-loss"]);
         if result.code == 0 { Ok(result) } else { Err(result.combined()) }
     });
     print_screen(&finished.combined());

@@ -36,7 +36,7 @@ fn switchovers_and_scale_down_of_a_redis_cluster_lose_no_data() {
     namespace.screen("shard");
     proves("a Redis Cluster is shown correctly, before and after its creation");
     switches_over(&namespace, &report);
-    restart(&namespace, "shard", &["shard-0", "--allow", "no-replica"]);
+    restart(&namespace, "shard", &["shard-0", "--allow", "redundancy"]);
     namespace.changes(&["promote", "shard", "--to", "shard-0", "--yes"]);
     a_replica_is_removed_and_added_again(&namespace);
     a_master_with_slots_is_not_removed(&namespace);
@@ -69,7 +69,7 @@ fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
     let keys = || ["shard-0", "shard-1", "shard-2"].map(|pod| valkey(namespace, pod, &["DBSIZE"]));
     let before = keys();
     namespace.refuses(&["scale-down", "shard", "--replicas", "5"], &["would have no replica"]);
-    namespace.changes(&["scale-down", "shard", "--replicas", "5", "--allow", "no-replica", "--yes"]);
+    namespace.changes(&["scale-down", "shard", "--replicas", "5", "--allow", "redundancy", "--yes"]);
     for pod in ["shard-0", "shard-1", "shard-2", "shard-3", "shard-4"] {
         assert!(valkey(namespace, pod, &["CLUSTER", "INFO"]).contains("cluster_known_nodes:5"), "{pod}");
     }
@@ -95,6 +95,6 @@ fn a_master_with_slots_is_not_removed(namespace: &Namespace) {
     assert!(share.contains("slots"), "{share}");
     let slots = share.split(' ').next().expect("a number");
     let expected = [&format!("shard-5 is the master of {slots} slots with"), "redis-cli --cluster reshard"];
-    namespace.refuses(&["scale-down", "shard", "--replicas", "5", "--allow", "no-replica"], &expected);
+    namespace.refuses(&["scale-down", "shard", "--replicas", "5", "--allow", "redundancy"], &expected);
     proves("a master with slots is not removed, and the number of slots is reported");
 }

@@ -41,7 +41,7 @@ fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
     // The last sentinel needs seconds to find the others again, so the run is still unfinished.
     let running = Running::begin_until(
         namespace,
-        &["scale-down", "node-read", "--by", "1", "--allow", "sentinels", "--yes"],
+        &["scale-down", "node-read", "--by", "1", "--allow", "redundancy", "--yes"],
         "2/3 make",
     );
     running.signal("-INT");
@@ -60,7 +60,7 @@ fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
     }
     proves("3 -> 2: both sentinels no longer list node-read-1, and still list each other and the replica");
 
-    let down = ["scale-down", "node-read", "--replicas", "0", "--to-zero", "--allow", "no-replica"];
+    let down = ["scale-down", "node-read", "--replicas", "0", "--to-zero", "--allow", "redundancy"];
     namespace.refuses(&down, &["1 sentinel of 2 would remain", "the quorum of 2"]);
     proves("a sentinel that is needed for the quorum is not removed");
 

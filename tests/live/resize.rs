@@ -50,7 +50,7 @@ fn a_helm_release_is_expanded_shrunk_and_rebuilt_without_losing_a_write() {
     helm_upgrade(namespace, &format!("{},{resources}", values("10Gi", "network-sized"))).ok();
     proves("a restart leaves the Service as the chart has it, and the next upgrade succeeds");
 
-    let output = db.run("migrate db --storage-class local-path --size 2Gi --allow gitops").combined();
+    let output = db.run("migrate db --storage-class local-path --size 2Gi --allow revert").combined();
     assert_eq!(output.matches("writes paused").count(), 1, "{output}");
     let volumes = namespace.field("pvc", "{.items[*].spec.storageClassName} {.items[*].status.capacity.storage}");
     assert_eq!(volumes, "local-path local-path local-path 2Gi 2Gi 2Gi");
@@ -58,7 +58,7 @@ fn a_helm_release_is_expanded_shrunk_and_rebuilt_without_losing_a_write() {
     // With an empty volume, the start-up script of this member would run initdb.
     rebuild(namespace, "db-0", &[]);
     // The Service of the chart selects this member.
-    db.run("promote db --to db-0 --allow gitops");
+    db.run("promote db --to db-0 --allow revert");
     assert_eq!(db.assert_healthy("another class and size, rebuild"), "db-0");
 
     helm_upgrade(namespace, &format!("{},{resources},image=postgres:17", values("2Gi", "local-path"))).ok();

@@ -62,9 +62,9 @@ fn mariadb_and_redis_are_restarted_and_rebuilt_without_losing_a_write() {
         db.kubectl("annotate statefulset SET kubectl-stateful.io/keeps-role=true");
         restart(&db.namespace, set, &[set]);
         if set == "maria" {
-            db.namespace.refuses(&["rebuild", "maria-0", "--allow", "self-join"], &["--allow own-writes"]);
+            db.namespace.refuses(&["rebuild", "maria-0", "--allow", "split-brain"], &["--allow consistency"]);
         }
-        rebuild(&db.namespace, &format!("{set}-2"), &["--allow", "self-join"]);
+        rebuild(&db.namespace, &format!("{set}-2"), &["--allow", "split-brain"]);
         assert_eq!(db.assert_healthy("restart, rebuild"), format!("{set}-1"));
     }
 }

@@ -108,8 +108,8 @@ fn a_removed_standby_is_added_again(namespace: &Namespace) {
     let (down, up) = (["scale-down", "db", "--by", "1", "--yes"], ["scale-up", "db", "--by", "1", "--yes"]);
     namespace.changes(&down);
     namespace.sql("db-0", "INSERT INTO kept VALUES (0)");
-    namespace.refuses(&up, &["db-0 has no slot db_2", "--delete-pvcs", "--allow old-data"]);
-    namespace.changes(&[&up[..], &["--allow", "old-data"]].concat());
+    namespace.refuses(&up, &["db-0 has no slot db_2", "--delete-pvcs", "--allow split-brain"]);
+    namespace.changes(&[&up[..], &["--allow", "split-brain"]].concat());
     assert!(streams(row(&namespace.report("db", &[]), "db-2")));
     assert_eq!(slots(namespace), "db_1 db_2");
     eventually("the new row on db-2", || match namespace.sql("db-2", "SELECT count(*) FROM kept").trim() {
@@ -142,7 +142,7 @@ fn the_suggested_command_deletes_an_orphaned_pvc(namespace: &Namespace) {
     namespace.until("db", "no orphaned PVC", |report| report["orphanedClaims"].as_array().is_some_and(Vec::is_empty));
     proves(format!("`{typed}` deletes the orphaned PVC"));
 
-    namespace.changes(&["scale-up", "db", "--replicas", "3", "--allow", "self-join", "--yes"]);
+    namespace.changes(&["scale-up", "db", "--replicas", "3", "--allow", "split-brain", "--yes"]);
     assert_eq!(namespace.sql("db-2", "SELECT count(*) FROM kept").trim(), "10002");
     proves("scale-up ends when a standby on an empty volume has all rows");
 }

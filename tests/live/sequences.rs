@@ -3,7 +3,7 @@
 use crate::failover::{freeze, thaw};
 use crate::support::{Database, Engine, MARIADB, POSTGRES, REDIS, codes, eventually, finding, run, short};
 
-const FAILOVER: &str = "promote SET --failover --accept-loss any --allow primary-running";
+const FAILOVER: &str = "promote SET --failover --accept-loss any --allow data-loss";
 const UNCORDON: &str = "uncordon node-1 node-2 node-3";
 
 #[test]
@@ -72,7 +72,7 @@ fn interrupted_failovers_and_migrations_of_postgresql_have_a_way_out() {
     db.kill_at("migrate db-2", "the old pvc/data-db-2 is terminating");
     db.kubectl("scale statefulset db --replicas 2");
     db.kubectl("wait --for=delete pod/db-2");
-    db.namespace.refuses(&["undo", "db"], &["db-2 may have written data on", "--allow old-volume"]);
+    db.namespace.refuses(&["undo", "db"], &["db-2 may have written data on", "--volume old"]);
     db.kubectl("scale statefulset db --replicas 3");
     db.run("resume db");
     db.assert_healthy("migration killed at the swap, the member is scaled away: no undo, resume");
@@ -100,7 +100,7 @@ fn interrupted_runs_of_redis_have_a_way_out() {
     let uncordon = finding(&report, "volume-node-cordoned")["options"][1]["command"].as_str();
     run("sh", &["-c", uncordon.expect("the option to uncordon")]).ok();
     db.assert_healthy("migration abandoned before the swap, suggested commands");
-    db.run("migrate redis-2 --finish --allow diverged");
+    db.run("migrate redis-2 --finish --allow data-loss");
     assert!(!codes(&db.report()).iter().any(|code| code.starts_with("volume-re")), "{}", short(&db.report()));
 }
 

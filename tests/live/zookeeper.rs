@@ -25,13 +25,13 @@ fn zookeeper_servers_are_migrated_removed_and_added_again() {
     let down = ["scale-down", "zk", "--replicas", "2"];
     let quorum = ["2 members would remain", "at least 3 members must remain to survive the loss of one"];
     namespace.refuses(&down, &quorum);
-    namespace.changes(&[&down[..], &["--allow", "quorum", "--yes"]].concat());
+    namespace.changes(&[&down[..], &["--allow", "redundancy", "--yes"]].concat());
     assert!(client(&namespace, "zk-0", &["get", "/shop"]).contains("kept"));
     let agreed = client(&namespace, "zk-0", &["config"]);
     assert!(agreed.contains("zk-1.zk") && !agreed.contains("zk-2.zk"), "{agreed}");
     proves("3 -> 2: the configuration lists two servers, and the data exists");
 
-    namespace.refuses(&["scale-down", "zk", "--by", "1", "--allow", "quorum"], &["needs at least 2 voters"]);
+    namespace.refuses(&["scale-down", "zk", "--by", "1", "--allow", "redundancy"], &["needs at least 2 voters"]);
     client(&namespace, "zk-0", &["create", "/meanwhile", "kept"]);
     namespace.changes(&["undo", "zk", "--yes"]);
     let report = namespace.until("zk", "three voting servers", is_healthy);

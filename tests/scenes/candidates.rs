@@ -44,7 +44,7 @@ fn unlogged_tables_are_emptied_only_with_an_override() {
         );
         let refused = dry_run(&scene, &[]).expect_exit(4);
         assert!(refused.contains(reason), "{refused:?}");
-        dry_run(&scene, &["--allow", "unlogged"]).expect_exit(0);
+        dry_run(&scene, &["--allow", "data-loss"]).expect_exit(0);
     }
 }
 
@@ -149,7 +149,7 @@ fn a_failover_names_an_unreachable_replica_and_continues_without_it_on_request()
     scene.exec(|_, call| postgres_answer(call, &[0, 2]));
     let refused = dry_run(&scene, &["--failover"]).expect_exit(4);
     assert!(refused.contains("besides the primary db-0, db-2 cannot be reached"), "{refused:?}");
-    let failover = [&PROMOTE[..], &["--failover", "--allow", "unreachable"]].concat();
+    let failover = [&PROMOTE[..], &["--failover", "--allow", "data-loss"]].concat();
     let plan = scene.plan(&failover);
     assert!(plan["notes"].to_string().contains("db-2 cannot be reached, and may have data that db-1 lacks"), "{plan}");
     assert!(!plan["steps"].to_string().contains("db-2"), "{plan}");
@@ -172,7 +172,7 @@ fn a_failover_stops_if_the_unreachable_replica_returns_with_more_wal() {
         (state["wal_receiver"], state["receive_lsn"]) = (Value::Null, json!("1/0"));
         prints(state.to_string())
     });
-    let output = scene.run(&[&PROMOTE[..], &["--failover", "--allow", "unreachable", "--yes"]].concat()).expect_exit(5);
+    let output = scene.run(&[&PROMOTE[..], &["--failover", "--allow", "data-loss", "--yes"]].concat()).expect_exit(5);
     assert!(output.contains("db-2 has more WAL than db-1"), "{output:?}");
 }
 
@@ -242,7 +242,7 @@ fn the_fence_of_mysql_is_checked_again_after_a_slow_catch_up() {
 fn a_mysql_primary_without_a_pod_can_be_replaced() {
     let scene = fast_mysql(|| None, false);
     scene.cluster(|cluster| cluster.delete_pod_permanently("db", 0));
-    let output = dry_run(&scene, &["--failover", "--allow", "primary-running"]).expect_exit(0);
+    let output = dry_run(&scene, &["--failover", "--allow", "data-loss"]).expect_exit(0);
     assert!(output.contains("failover from db-0 to db-1"), "{output:?}");
 }
 
@@ -320,7 +320,7 @@ fn redis_without_a_master_can_be_repaired_by_discarding_the_data_of_the_others()
     });
     let refused = scene.run(&REPAIR).expect_exit(4);
     assert!(refused.contains("redis-0 may have data that redis-1 does not have"), "{refused:?}");
-    scene.run(&[&REPAIR[..], &["--allow", "resync"]].concat()).expect_exit(0);
+    scene.run(&[&REPAIR[..], &["--allow", "data-loss"]].concat()).expect_exit(0);
 }
 
 #[test]

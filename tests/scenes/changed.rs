@@ -6,7 +6,7 @@ use crate::interruptions::{FINALIZER_MESSAGE, add_finalizer, remove_finalizer};
 use crate::running::Output;
 use crate::scene::Scene;
 
-const SCALE_DOWN: [&str; 6] = ["scale-down", "q", "--by", "1", "--allow", "no-drain"];
+const SCALE_DOWN: [&str; 6] = ["scale-down", "q", "--by", "1", "--allow", "data-loss"];
 
 #[test]
 fn outdated_plan_must_be_confirmed_again() {

@@ -131,8 +131,7 @@ fn a_dead_member_is_not_rebuilt_or_started_while_a_replica_is_configured_for_it(
                 .replace("link_status:up", "link_status:down"),
         ),
     });
-    let refused =
-        scene.run(&["rebuild", "redis-0", "--allow", "diverged,self-join,role-reset", "--dry-run"]).expect_exit(4);
+    let refused = scene.run(&["rebuild", "redis-0", "--allow", "data-loss,split-brain", "--dry-run"]).expect_exit(4);
     assert!(refused.contains("redis-0 has replicas: redis-2"), "{refused:?}");
 }
 
@@ -150,7 +149,7 @@ fn a_diverged_member_is_found_however_its_finding_is_worded() {
             prints(server.to_string())
         });
         finding(&scene.status("db"), "timeline-diverged");
-        |pod| scene.run(&["rebuild", pod, "--allow", "self-join", "--dry-run"]).contains("--allow diverged")
+        |pod| scene.run(&["rebuild", pod, "--allow", "split-brain", "--dry-run"]).contains("--allow data-loss")
     };
     assert!(diverged(&[1, 2, 3, 4])("db-2"), "the finding has a range of names");
     assert!(!diverged(&[10])("db-1"), "its name is the beginning of another one");

@@ -96,7 +96,7 @@ fn a_system_with_only_the_port_of_an_engine_and_without_its_client_is_generic() 
     assert_eq!(engine["by"], "port 5432, but no client of PostgreSQL in the container");
     assert_unexamined_and_unsafe(&scene);
     scene.patch("statefulsets/db", json!({"metadata": {"annotations": {"kubectl-stateful.io/engine": "generic"}}}));
-    scene.run(&["scale-down", "db", "--by", "1", "--allow", "no-drain", "--dry-run"]).expect_exit(0);
+    scene.run(&["scale-down", "db", "--by", "1", "--allow", "data-loss", "--dry-run"]).expect_exit(0);
     without_client("postgres:17").run(&["status", "db", "--check"]).expect_exit(8);
 }
 

@@ -138,7 +138,8 @@ fn last_node_that_can_be_elected_is_not_removed() {
     let mut cluster = opensearch(3, &[]);
     (cluster.nodes[0].1, cluster.nodes[1].1) = ("dmv", "dmv");
     cluster.serve(&scene);
-    let output = scene.run(&["scale-down", "os", "--replicas", "2", "--allow", "quorum", "--dry-run"]).expect_exit(4);
+    let output =
+        scene.run(&["scale-down", "os", "--replicas", "2", "--allow", "redundancy", "--dry-run"]).expect_exit(4);
     assert!(output.contains("no master-eligible node would remain"), "{output:?}");
 }
 

@@ -84,7 +84,7 @@ fn removal_beside_a_voter_without_a_pod_needs_an_override_and_completes() {
     let down = ["scale-down", "etcd", "--by", "1", "--yes", "--timeout", "20s"];
     let refused = scene.run(&down).expect_exit(4);
     assert!(refused.contains("only 2 of the 3 voters that would remain are known to be up"), "{refused:?}");
-    scene.run(&[&down[..], &["--allow", "quorum"]].concat()).expect_exit(0);
+    scene.run(&[&down[..], &["--allow", "redundancy"]].concat()).expect_exit(0);
 }
 
 #[test]
@@ -98,6 +98,6 @@ fn answer_of_another_member_is_not_taken_for_that_of_the_pod() {
             if call.args().contains(&"list") { list } else { json!([{"Endpoint": "", "Status": status}]) }.to_string(),
         )
     });
-    let refused = scene.run(&["scale-down", "etcd", "--by", "1", "--allow", "quorum", "--dry-run"]).expect_exit(4);
+    let refused = scene.run(&["scale-down", "etcd", "--by", "1", "--allow", "redundancy", "--dry-run"]).expect_exit(4);
     assert!(refused.contains("etcdctl reached etcd-0 instead"), "{refused:?}");
 }

@@ -32,7 +32,7 @@ fn a_failover_can_leave_out_a_standby_that_has_diverged() {
     });
     let refused = scene.run(&FAILOVER).expect_exit(4);
     assert!(refused.contains("db-2 has WAL of an older timeline"), "{refused:?}");
-    let plan = scene.run(&[&FAILOVER[..], &["--allow", "diverged"]].concat()).expect_exit(0);
+    let plan = scene.run(&[&FAILOVER[..], &["--allow", "data-loss"]].concat()).expect_exit(0);
     assert!(plan.contains("db-2 is left out") && !plan.contains("make db-2 replicate"), "{plan:?}");
 }
 
@@ -44,7 +44,7 @@ fn a_second_failover_does_not_wait_for_a_pod_that_the_first_one_blocks() {
     scene.exec(|_, call| postgres_answer(call, &[0, 2]));
     // The Service selects db-0, as after `kubectl apply`.
     let plan = scene
-        .run(&["promote", "db", "--failover", "--expected-primary", "2", "--allow", "unreachable", "--dry-run"])
+        .run(&["promote", "db", "--failover", "--expected-primary", "2", "--allow", "data-loss", "--dry-run"])
         .expect_exit(0);
     assert!(
         plan.contains("db-2 stays fenced, because db-0 must rejoin first") && !plan.contains("unfence"),

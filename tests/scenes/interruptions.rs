@@ -8,7 +8,7 @@ use crate::cluster::Cluster;
 use crate::exec::prints;
 use crate::scene::Scene;
 
-const SCALE_DOWN: [&str; 7] = ["scale-down", "q", "--by", "1", "--allow", "no-drain", "--yes"];
+const SCALE_DOWN: [&str; 7] = ["scale-down", "q", "--by", "1", "--allow", "data-loss", "--yes"];
 const RESUME: [&str; 3] = ["resume", "q", "--yes"];
 const UNDO: [&str; 3] = ["undo", "q", "--yes"];
 const ABANDON: [&str; 4] = ["undo", "q", "--yes", "--abandon"];
@@ -40,7 +40,7 @@ fn replicas(scene: &Scene) -> Value {
 #[test]
 fn timed_out_run_can_be_resumed() {
     let scene = scene_with_finalizer(3);
-    let to_one = ["scale-down", "q", "--replicas", "1", "--allow", "no-drain", "--yes", "--step-timeout", "1s"];
+    let to_one = ["scale-down", "q", "--replicas", "1", "--allow", "data-loss", "--yes", "--step-timeout", "1s"];
     let output = scene.run(&to_one).expect_exit(5);
     assert!(
         output.contains(&format!("{FINALIZER_MESSAGE} (timed out after 1s)")) && output.contains("resume q -n shop"),
@@ -173,7 +173,7 @@ fn locked_statefulset_is_not_changed() {
 fn suspended_process_sends_nothing_after_its_run_was_undone_or_abandoned() {
     for (command, remaining) in [(&UNDO[..], 3), (&ABANDON, 2)] {
         let scene = scene_with_finalizer(3);
-        let sleeper = scene.start(&["scale-down", "q", "--replicas", "1", "--allow", "no-drain", "--yes"]);
+        let sleeper = scene.start(&["scale-down", "q", "--replicas", "1", "--allow", "data-loss", "--yes"]);
         sleeper.wait_for_text(FINALIZER_MESSAGE);
         sleeper.signal("STOP");
         remove_finalizer(&scene, "q-2");
@@ -246,7 +246,9 @@ fn set_power(cluster: &mut Cluster, node: &str, is_on: bool) {
 #[test]
 fn a_resumed_scale_down_keeps_the_pvcs_if_their_policy_has_changed() {
     let scene = scene_with_finalizer(3);
-    scene.run(&["scale-down", "q", "--by", "2", "--allow", "no-drain", "--yes", "--step-timeout", "1s"]).expect_exit(5);
+    scene
+        .run(&["scale-down", "q", "--by", "2", "--allow", "data-loss", "--yes", "--step-timeout", "1s"])
+        .expect_exit(5);
     remove_finalizer(&scene, "q-2");
     scene.patch("statefulsets/q", json!({"spec": {"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}}));
     let output = scene.run(&RESUME).expect_exit(5);

@@ -53,7 +53,7 @@ pub(crate) fn assert_runs_on(scene: &Scene, node: &str, output: &Output) {
 /// Returns what `migrate --finish` reports about the retained volumes. Data that may exist nowhere else needs an override.
 #[track_caller]
 fn retained(scene: &Scene) -> Output {
-    let plan = scene.run(&["migrate", "db-0", "--finish", "--dry-run", "--allow", "diverged"]).expect_exit(0);
+    let plan = scene.run(&["migrate", "db-0", "--finish", "--dry-run", "--allow", "data-loss"]).expect_exit(0);
     let may_be_needed = plan.contains("may lack") || plan.contains("could not be read");
     scene.run(&["migrate", "db-0", "--finish", "--dry-run"]).expect_exit(if may_be_needed { 4 } else { 0 });
     plan
@@ -266,7 +266,7 @@ fn undo_needs_an_override_and_retains_a_new_volume_that_the_member_has_used() {
     run_and_drain(&scene, "node-4");
     let refused = scene.run(&UNDO).expect_exit(4);
     assert!(refused.contains("db-0 may have written data on node-4"), "{refused:?}");
-    scene.run(&[&UNDO[..], &["--allow", "old-volume"]].concat()).expect_exit(0);
+    scene.run(&[&UNDO[..], &["--volume", "old"]].concat()).expect_exit(0);
     assert_eq!(
         (&scene.object(POD)["spec"]["nodeName"], &scene.object(&new)["status"]["phase"]),
         (&json!("node-1"), &json!("Released"))
@@ -282,8 +282,8 @@ fn member_returns_to_its_old_volume_if_the_target_fails_before_it_has_started() 
     scene.cluster(|cluster| cluster.set_power("node-4", false));
     scene.run(&[&RESUME[..], &["--timeout", "3s"]].concat()).expect_exit(5);
     scene.cluster(|cluster| cluster.update_conditions("node-4"));
-    assert!(scene.run(&UNDO).expect_exit(4).contains("--allow old-volume"));
-    let undo = scene.start(&[&UNDO[..], &["--allow", "old-volume"]].concat());
+    assert!(scene.run(&UNDO).expect_exit(4).contains("--volume old"));
+    let undo = scene.start(&[&UNDO[..], &["--volume", "old"]].concat());
     undo.wait_for_text("if that machine is off, run `kubectl taint node node-4 node.kubernetes.io/out-of-service");
     // As the pod garbage collector does then.
     scene.cluster(|cluster| cluster.delete(POD, &Value::Null, 0)).unwrap();
@@ -315,7 +315,7 @@ fn user_decides_about_a_member_that_has_started_empty() {
     remove_taints_and_cordons(&scene);
     let empty = volume(&scene);
     assert!(scene.run(&UNDO).expect_exit(4).contains("another user has replaced pvc/data-db-0"));
-    scene.run(&[&UNDO[..], &["--allow", "current-volume"]].concat()).expect_exit(0);
+    scene.run(&[&UNDO[..], &["--volume", "current"]].concat()).expect_exit(0);
     assert_eq!(
         (volume(&scene), &scene.object(&old)["spec"]["persistentVolumeReclaimPolicy"]),
         (empty, &json!("Retain"))
@@ -393,7 +393,7 @@ fn new_volume_survives_its_pvc_until_the_member_is_ready() {
         scene.cluster(|cluster| cluster.remove(object));
     }
     assert!(scene.run(&RESUME).expect_exit(5).contains("another user has replaced pvc/data-db-0"));
-    scene.run(&[&RESUME[..], &["--allow", "new-volume"]].concat()).expect_exit(0);
+    scene.run(&[&RESUME[..], &["--volume", "new"]].concat()).expect_exit(0);
     assert_eq!(volume(&scene), new);
 }
 

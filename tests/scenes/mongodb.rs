@@ -41,6 +41,6 @@ fn secondary_with_a_lag_of_some_operations_is_safe_to_stop() {
     let safe = &row(&report, "orders-mongo-2")["safe"];
     assert_fixed("no member is safe to stop while there are writes", safe["answer"] == "yes", safe);
     scene
-        .run(&["scale-down", "orders-mongo", "--by", "1", "--allow", "quorum", "--unverified", "--dry-run"])
+        .run(&["scale-down", "orders-mongo", "--by", "1", "--allow", "redundancy", "--unverified", "--dry-run"])
         .expect_exit(0);
 }

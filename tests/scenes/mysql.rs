@@ -83,7 +83,7 @@ fn a_new_server_is_not_assumed_to_start_as_a_replica() {
     scene.exec(|_, call| prints(recorded(&format!("mysql/9.7.4/healthy-{}.txt", call.pod))));
     let up = ["scale-up", "db", "--by", "1", "--unverified", "--dry-run"];
     assert!(scene.run(&up).expect_exit(4).contains("may start a second primary"));
-    scene.run(&[&up[..], &["--allow", "self-join"]].concat()).expect_exit(0);
+    scene.run(&[&up[..], &["--allow", "split-brain"]].concat()).expect_exit(0);
 }
 
 #[test]

@@ -94,7 +94,7 @@ fn a_rebuild_needs_a_complete_copy_on_another_member() {
             change(&call.pod, &mut server);
             prints(server.to_string())
         });
-        scene.run(&["rebuild", member, "--yes", "--allow", "downtime,self-join"]).expect_exit(4)
+        scene.run(&["rebuild", member, "--yes", "--allow", "downtime,split-brain"]).expect_exit(4)
     };
     assert!(refusal("db-0", |_, _| ()).contains("db-0 is the primary"));
     assert!(
@@ -107,7 +107,7 @@ fn a_rebuild_needs_a_complete_copy_on_another_member() {
         refusal("db-1", |pod, server| if pod == "db-1" {
             server["system_identifier"] = json!("1");
         })
-        .contains("--allow diverged")
+        .contains("--allow data-loss")
     );
     let is_ahead = |pod: &str, server: &mut Value| {
         server["standbys"].as_array_mut().unwrap().retain(|row| row["application_name"] != "db-1");

@@ -99,7 +99,7 @@ fn status_and_snapshot_need_exactly_the_documented_roles() {
     generate_both("status", &[], &scene.permissions());
 }
 
-const SCALE_DOWN: [&str; 7] = ["scale-down", "q", "--replicas", "2", "--allow", "no-drain", "--yes"];
+const SCALE_DOWN: [&str; 7] = ["scale-down", "q", "--replicas", "2", "--allow", "data-loss", "--yes"];
 
 /// Runs a change that is refused because one permission is missing, after all permissions were checked. Returns these.
 #[track_caller]
@@ -235,7 +235,7 @@ fn failover_needs_exactly_the_documented_roles() {
     });
     let failover = checked_permissions(
         &scene,
-        "kubectl stateful promote db --to db-1 --failover --accept-loss any --allow primary-running",
+        "kubectl stateful promote db --to db-1 --failover --accept-loss any --allow data-loss",
     );
     generate_both("failover", &[&CHANGE[..], &["promote"]].concat(), &failover);
 }

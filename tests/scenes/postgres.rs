@@ -80,7 +80,7 @@ fn diverged_standby_is_removed_only_with_an_override() {
     let down = ["scale-down", "db", "--by", "1", "--delete-pvcs", "--dry-run"];
     let refused = scene.run(&down).expect_exit(4);
     assert!(refused.contains("db-2 has the data of a different cluster"), "{refused:?}");
-    scene.run(&[&down[..], &["--allow", "diverged"]].concat()).expect_exit(0);
+    scene.run(&[&down[..], &["--allow", "data-loss"]].concat()).expect_exit(0);
 }
 
 #[test]
@@ -143,8 +143,9 @@ fn synchronous_standby_remains_although_the_probe_commits_locally() {
 #[test]
 fn scaling_to_zero_keeps_the_slots_and_does_not_stop_at_the_last_replica() {
     let scene = postgres();
-    let output =
-        scene.run(&["scale-down", "db", "--replicas", "0", "--to-zero", "--allow", "pdb", "--yes"]).expect_exit(0);
+    let output = scene
+        .run(&["scale-down", "db", "--replicas", "0", "--to-zero", "--allow", "redundancy", "--yes"])
+        .expect_exit(0);
     assert!(scene.names("pods").is_empty() && !output.contains("replication slot"), "{output:?}");
 }
 

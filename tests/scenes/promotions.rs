@@ -189,7 +189,7 @@ fn a_redis_master_is_not_restarted_with_older_data_than_its_replicas() {
     let scene = killed_redis_failover("no");
     let refused = scene.run(&["undo", "redis", "--yes"]).expect_exit(4);
     assert!(refused.contains("redis-0 would restart with older data than its replicas"), "{refused:?}");
-    scene.run(&["undo", "redis", "--allow", "stale-data", "--dry-run"]).expect_exit(0);
+    scene.run(&["undo", "redis", "--allow", "data-loss", "--dry-run"]).expect_exit(0);
 
     scene.run(&["undo", "redis", "--abandon", "--yes"]).expect_exit(0);
     let report = scene.status("redis");
@@ -289,7 +289,7 @@ fn a_fenced_member_does_not_resync_from_a_primary_that_may_have_started_empty() 
     scene.cluster(|cluster| cluster.delete_pod_permanently("redis", 0));
     let refused = scene.run(&REPAIR).expect_exit(4);
     assert!(refused.contains("redis-1 has new PVCs"), "{refused:?}");
-    scene.run(&[&REPAIR[..], &["--allow", "empty-primary"]].concat()).expect_exit(0);
+    scene.run(&[&REPAIR[..], &["--allow", "data-loss"]].concat()).expect_exit(0);
 }
 
 /// A failover of Redis that was killed when it reported `text`, after the promotion. The servers report `from` as `to`.
@@ -415,7 +415,7 @@ fn the_journal_of_an_abandoned_promotion_is_not_pruned_before_its_repair() {
     scene.cluster(|cluster| cluster.remove("poddisruptionbudgets/db"));
     for _ in 0..12 {
         scene
-            .run(&["scale-down", "db", "--by", "1", "--engine", "generic", "--allow", "no-drain", "--yes"])
+            .run(&["scale-down", "db", "--by", "1", "--engine", "generic", "--allow", "data-loss", "--yes"])
             .expect_exit(0);
     }
     assert!(scene.names("configmaps").contains(&abandoned));

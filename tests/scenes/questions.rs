@@ -4,7 +4,7 @@ use crate::postgres::postgres;
 use crate::running::Running;
 use crate::scene::Scene;
 
-const SCALE_DOWN: [&str; 6] = ["scale-down", "q", "--by", "1", "--allow", "no-drain"];
+const SCALE_DOWN: [&str; 6] = ["scale-down", "q", "--by", "1", "--allow", "data-loss"];
 
 /// Starts a command, and types before it can have asked.
 fn type_ahead(scene: &Scene, args: &[&str], keys: &str) -> Running {

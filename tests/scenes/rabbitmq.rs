@@ -155,7 +155,7 @@ fn silent_node_with_the_oldest_volume_is_not_removed_from_a_new_cluster() {
         serde_json::json!({"metadata": {"creationTimestamp": "2020-01-01T00:00:00Z"}}),
     );
     assert!(scene.run(&down).expect_exit(4).contains("pvc/data-mq-2 is older than the PVCs of all members"));
-    scene.run(&[&down[..], &["--allow", "diverged"]].concat()).expect_exit(0);
+    scene.run(&[&down[..], &["--allow", "data-loss"]].concat()).expect_exit(0);
 }
 
 #[test]
@@ -168,7 +168,7 @@ fn a_new_node_with_a_cluster_of_its_own_has_not_joined() {
     });
     let up = ["scale-up", "mq", "--by", "1", "--unverified", "--yes", "--timeout", "3s"];
     assert!(scene.run(&up).expect_exit(4).contains("may start a cluster of its own"));
-    let stopped = scene.run(&[&up[..], &["--allow", "self-join"]].concat()).expect_exit(5);
+    let stopped = scene.run(&[&up[..], &["--allow", "split-brain"]].concat()).expect_exit(5);
     assert!(stopped.contains("is a cluster of its own"), "{stopped:?}");
 }
 

@@ -30,7 +30,7 @@ fn generic_scene() -> Scene {
 fn assert_refused_after(object: &str, merge: Value, texts: &[&str]) {
     let scene = generic_scene();
     scene.patch(object, merge);
-    assert_refused(&scene, &[&TO_TWO[..], &["--allow", "no-drain"]].concat(), texts);
+    assert_refused(&scene, &[&TO_TWO[..], &["--allow", "data-loss"]].concat(), texts);
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn scaling_to_zero_is_refused_if_the_data_is_on_no_pvc() {
     let container = json!({"name": "postgres", "image": "postgres:17", "volumeMounts": [mount]});
     let pod = json!({"spec": {"containers": [container], "volumes": [{"name": "scratch", "emptyDir": {}}]}});
     scene.patch("statefulsets/db", json!({"spec": {"template": pod}}));
-    let to_zero = ["scale-down", "db", "--replicas", "0", "--to-zero", "--allow", "pdb"];
+    let to_zero = ["scale-down", "db", "--replicas", "0", "--to-zero", "--allow", "redundancy"];
     assert_refused(&scene, &to_zero, &["outside of PVCs", "ephemeral"]);
 }
 
@@ -62,12 +62,12 @@ fn promotions_and_migrations_are_refused_with_yes_as_well() {
 
 #[test]
 fn removal_from_an_unknown_engine() {
-    assert_refused(&generic_scene(), &TO_TWO, &["override with --allow no-drain"]);
+    assert_refused(&generic_scene(), &TO_TWO, &["override with --allow data-loss"]);
 }
 
 #[test]
 fn zero_replicas_without_to_zero() {
-    let args = ["scale-down", "db", "--replicas", "0", "--allow", "no-drain"];
+    let args = ["scale-down", "db", "--replicas", "0", "--allow", "data-loss"];
     assert_refused(&generic_scene(), &args, &["--to-zero"]);
 }
 
@@ -79,7 +79,7 @@ fn unexpected_current_replicas() {
 #[test]
 fn no_terminal_to_confirm_on() {
     let scene = generic_scene();
-    let output = scene.run(&[&TO_TWO[..], &["--allow", "no-drain"]].concat()).expect_exit(4);
+    let output = scene.run(&[&TO_TWO[..], &["--allow", "data-loss"]].concat()).expect_exit(4);
     assert!(output.contains("--yes") && scene.changes().is_empty(), "{output:?}");
 }
 
@@ -94,7 +94,7 @@ fn terminating_statefulset() {
     let scene = generic_scene();
     scene.patch("statefulsets/db", json!({"metadata": {"finalizers": ["example.com/backup"]}}));
     scene.cluster(|cluster| cluster.remove("statefulsets/db"));
-    assert_refused(&scene, &[&TO_TWO[..], &["--allow", "no-drain"]].concat(), &["being deleted"]);
+    assert_refused(&scene, &[&TO_TWO[..], &["--allow", "data-loss"]].concat(), &["being deleted"]);
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn statefulset_managed_by_an_operator() {
 fn statefulset_managed_by_argo_cd() {
     let tracked =
         json!({"metadata": {"annotations": {"argocd.argoproj.io/tracking-id": "shop:apps/StatefulSet:shop/db"}}});
-    assert_refused_after("statefulsets/db", tracked, &["managed by Argo CD", "--allow gitops"]);
+    assert_refused_after("statefulsets/db", tracked, &["managed by Argo CD", "--allow revert"]);
 }
 
 #[test]
@@ -121,8 +121,8 @@ fn statefulset_scaled_by_an_autoscaler() {
     scene.add("horizontalpodautoscalers", json!({"metadata": {"name": "db"}, "spec": spec}));
     assert_refused(
         &scene,
-        &[&TO_TWO[..], &["--allow", "no-drain"]].concat(),
-        &["an autoscaler would scale the StatefulSet", "--allow autoscaler"],
+        &[&TO_TWO[..], &["--allow", "data-loss"]].concat(),
+        &["an autoscaler would scale the StatefulSet", "--allow revert"],
     );
 }
 
@@ -132,7 +132,7 @@ fn pdb_that_requires_more_members() {
     let spec = json!({"minAvailable": 3, "selector": {"matchLabels": {"app": "db"}}});
     scene.add("poddisruptionbudgets", json!({"metadata": {"name": "db"}, "spec": spec}));
     let requires = "pdb/db requires at least 3 healthy (minAvailable)";
-    assert_refused(&scene, &[&TO_TWO[..], &["--allow", "no-drain"]].concat(), &[requires]);
+    assert_refused(&scene, &[&TO_TWO[..], &["--allow", "data-loss"]].concat(), &[requires]);
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn another_terminating_member() {
     let scene = Scene::new("db", "busybox:1.37", 4);
     scene.patch("pods/db-3", json!({"metadata": {"finalizers": ["example.com/backup"]}}));
     scene.patch("statefulsets/db", json!({"spec": {"replicas": 3}}));
-    assert_refused(&scene, &[&TO_TWO[..], &["--allow", "no-drain"]].concat(), &["db-3"]);
+    assert_refused(&scene, &[&TO_TWO[..], &["--allow", "data-loss"]].concat(), &["db-3"]);
 }
 
 #[test]
@@ -166,7 +166,7 @@ fn missing_read_permission() {
         let scene = generic_scene();
         let permission = format!("list {resource}");
         scene.forbid(&permission);
-        assert_refused(&scene, &[&TO_TWO[..], &["--allow", "no-drain"]].concat(), &[&permission]);
+        assert_refused(&scene, &[&TO_TWO[..], &["--allow", "data-loss"]].concat(), &[&permission]);
     }
 }
 
@@ -196,7 +196,7 @@ fn postgres_scene(exec: impl Fn(&Call) -> Option<Answer> + Send + 'static) -> Sc
 #[test]
 fn removal_of_the_last_replica() {
     let scene = postgres_scene(|call| postgres(call, "healthy"));
-    assert_refused(&scene, &["scale-down", "db", "--replicas", "1"], &["--allow no-replica"]);
+    assert_refused(&scene, &["scale-down", "db", "--replicas", "1"], &["--allow redundancy"]);
 }
 
 #[test]
@@ -207,13 +207,13 @@ fn lagging_remaining_replica() {
         let recording = recorded(&format!("postgres/15/paused-{}.json", other(&call.pod)));
         prints(other(&recording).replace("db_1", "db_x").replace("db_2", "db_1").replace("db_x", "db_2"))
     });
-    assert_refused(&scene, &[&TO_TWO[..], &["--max-lag", "1KiB"]].concat(), &["--allow lag"]);
+    assert_refused(&scene, &[&TO_TWO[..], &["--max-lag", "1KiB"]].concat(), &["--allow redundancy"]);
 }
 
 #[test]
 fn required_synchronous_standby() {
     let scene = postgres_scene(|call| postgres(call, if call.pod == "db-0" { "sync-first" } else { "healthy" }));
-    assert_refused(&scene, &["scale-down", "db", "--replicas", "1", "--allow", "no-replica"], &["commits wait for"]);
+    assert_refused(&scene, &["scale-down", "db", "--replicas", "1", "--allow", "redundancy"], &["commits wait for"]);
 }
 
 #[test]
@@ -274,5 +274,5 @@ fn untested_engine_without_unverified() {
 fn remaining_volumes_without_space() {
     let scene = unverified_scene();
     scene.cluster(|cluster| cluster.used_bytes = 10 << 30);
-    assert_refused(&scene, &["scale-down", "ledger-crdb", "--replicas", "3", "--unverified"], &["--allow free-space"]);
+    assert_refused(&scene, &["scale-down", "ledger-crdb", "--replicas", "3", "--unverified"], &["--allow crash"]);
 }

@@ -81,7 +81,7 @@ fn pdb_counts_the_pods_of_other_stateful_sets() {
     other["spec"]["selector"]["matchLabels"] = json!({"app": "q"});
     scene.add("statefulsets", other);
     scene.add("poddisruptionbudgets", pdb("all", &json!({"minAvailable": 5})));
-    let scale_down = |to| scene.run(&["scale-down", "q", "--replicas", to, "--allow", "no-drain", "--dry-run"]);
+    let scale_down = |to| scene.run(&["scale-down", "q", "--replicas", to, "--allow", "data-loss", "--dry-run"]);
     scale_down("2").expect_exit(0);
     let refused = scale_down("1").expect_exit(4);
     assert!(refused.contains("replicas would be 1, and the PDB covers 3 other pods"), "{refused:?}");

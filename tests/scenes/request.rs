@@ -72,6 +72,14 @@ impl ApiRequest {
     pub(crate) fn patch(&self) -> Option<Patch> {
         match self.content_type.as_str() {
             "application/merge-patch+json" => Some(Patch::Merge(self.body.clone())),
+            // `kubectl uncordon` and `kubectl taint` replace whole fields.
+            "application/strategic-merge-patch+json"
+                if self.body["spec"]
+                    .as_object()
+                    .is_some_and(|spec| spec.keys().all(|key| ["taints", "unschedulable"].contains(&key.as_str()))) =>
+            {
+                Some(Patch::Merge(self.body.clone()))
+            }
             "application/json-patch+json" => {
                 let operations = self.body.as_array()?;
                 let is_known = |one: &Value| one["op"] == "test" || one["op"] == "replace";

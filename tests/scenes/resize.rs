@@ -256,7 +256,7 @@ fn each_refusal_names_the_way_out() {
     refuses(&|scene| scene.add("daemonsets", agent.clone()), "daemonset/agent");
     let label = |scene: &Scene, labels| scene.patch(SET, json!({"metadata": {"labels": labels}}));
     refuses(&|scene| label(scene, json!({"application": "spilo", "cluster-name": "q"})), "spec.volume of postgresql/q");
-    refuses(&|scene| label(scene, json!({"argocd.argoproj.io/instance": "shop"})), "--allow gitops");
+    refuses(&|scene| label(scene, json!({"argocd.argoproj.io/instance": "shop"})), "--allow revert");
 }
 
 #[test]
@@ -315,7 +315,7 @@ fn a_resize_in_place_that_is_killed_at_any_change_is_resumed_or_undone() {
 #[test]
 fn a_resize_in_place_refuses_what_could_restart_or_kill_a_server() {
     let scene = expandable("online");
-    assert!(scene.run(&["resize", "q", "--memory", "512Mi"]).expect_exit(4).contains("--allow less-memory"));
+    assert!(scene.run(&["resize", "q", "--memory", "512Mi"]).expect_exit(4).contains("--allow crash"));
     assert!(scene.run(&["resize", "q", "--cpu", "3"]).expect_exit(4).contains("--cpu REQUEST:LIMIT"));
     let mut containers = scene.object("pods/q-0")["spec"]["containers"].clone();
     containers[0]["resizePolicy"] = json!([{"resourceName": "memory", "restartPolicy": "RestartContainer"}]);

@@ -193,7 +193,7 @@ fn a_hold_is_not_undone_while_that_would_restart_pods() {
 
     let back = [&ROLLOUT[..], &["--to-revision", "1"]].concat();
     assert!(scene.run(&back).expect_exit(4).contains("the new image has already run on q-2"));
-    scene.run(&[&back[..], &["--allow", "downgrade"]].concat()).expect_exit(0);
+    scene.run(&[&back[..], &["--allow", "crash"]].concat()).expect_exit(0);
     assert_eq!(replaced(&scene), ["q-2", "q-2"]);
     assert_eq!(scene.object("pods/q-2")["spec"]["containers"][0]["image"], "busybox:1.37");
 }
@@ -408,7 +408,7 @@ fn a_changed_command_needs_an_override_in_any_cluster() {
     data["spec"]["template"]["spec"]["containers"][0]["command"] = json!(["other"]);
     scene.patch("controllerrevisions/two", json!({"data": data}));
     scene.run(&["rollout", "q", "--dry-run", "--allow", "unknown-role"]).expect_exit(4);
-    scene.run(&["rollout", "q", "--dry-run", "--allow", "unknown-role,role-reset"]).expect_exit(0);
+    scene.run(&["rollout", "q", "--dry-run", "--allow", "unknown-role,split-brain"]).expect_exit(0);
 }
 
 #[test]

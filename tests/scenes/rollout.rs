@@ -23,7 +23,7 @@ fn run_confirmed(scene: &Scene, finding: &Value) {
     assert!(finding.to_string().contains("`rollout` refuses that without an override"), "{finding}");
     assert!(!finding.to_string().contains("--allow"), "{finding}");
     // The scene has no revisions, so the new template may have other mounts.
-    scene.run(&["rollout", "q", "--yes", "--allow", "downtime,role-reset,unknown-role"]).expect_exit(0);
+    scene.run(&["rollout", "q", "--yes", "--allow", "downtime,split-brain,unknown-role"]).expect_exit(0);
 }
 
 fn is_complete(report: &Value) -> bool {

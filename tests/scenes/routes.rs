@@ -95,7 +95,7 @@ fn a_service_of_a_helm_release_keeps_the_selector_of_its_chart() {
     scene.patch("services/db-rw", json!({"metadata": {"annotations": {"meta.helm.sh/release-name": "db"}}}));
     assert!(scene.run(&["promote", "db", "--dry-run"]).expect_exit(4).contains("`helm upgrade` fails halfway"));
     for command in ["promote", "restart"] {
-        let plan = scene.run(&[command, "db", "--allow", "gitops", "--dry-run"]).expect_exit(0);
+        let plan = scene.run(&[command, "db", "--allow", "revert", "--dry-run"]).expect_exit(0);
         assert!(plan.contains("unless the chart selects db-1 for service/db-rw"), "{plan:?}");
     }
     assert_restarts_in_place(&scene, "service/db-rw belongs to the Helm release db");

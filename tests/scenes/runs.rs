@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::report::finding;
 use crate::scene::Scene;
 
-const SCALE_DOWN: [&str; 7] = ["scale-down", "q", "--replicas", "1", "--allow", "no-drain", "--yes"];
+const SCALE_DOWN: [&str; 7] = ["scale-down", "q", "--replicas", "1", "--allow", "data-loss", "--yes"];
 
 fn three_replicas() -> Scene {
     Scene::new("q", "busybox:1.37", 3)
@@ -103,7 +103,7 @@ fn resume_asks_for_the_names_of_the_pvcs_that_remain_to_be_deleted() {
 #[test]
 fn to_zero_removes_all_members_and_keeps_their_pvcs() {
     let scene = three_replicas();
-    scene.run(&["scale-down", "q", "--replicas", "0", "--to-zero", "--allow", "no-drain", "--yes"]).expect_exit(0);
+    scene.run(&["scale-down", "q", "--replicas", "0", "--to-zero", "--allow", "data-loss", "--yes"]).expect_exit(0);
     assert_eq!((scene.names("pods").len(), scene.names("persistentvolumeclaims").len()), (0, 3));
 }
 

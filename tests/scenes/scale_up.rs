@@ -76,7 +76,7 @@ fn etcd_member_is_added_as_a_learner_on_an_empty_volume_and_promoted() {
     let (scene, members) = etcd("existing", 2, 2);
     let claim = || scene.object("persistentvolumeclaims/data-etcd-2")["metadata"]["uid"].clone();
     let old = claim();
-    assert_refused(&scene, &["scale-up", "etcd", "--by", "1", "--allow", "old-data", "--yes"], "pass --delete-pvcs");
+    assert_refused(&scene, &["scale-up", "etcd", "--by", "1", "--allow", "split-brain", "--yes"], "pass --delete-pvcs");
     let output = scene.run(&ETCD_UP).expect_exit(0);
     assert!(output.contains("scale-up 2 -> 3 done; deleted pvc/data-etcd-2") && claim() != old, "{output:?}");
     assert_eq!(members.lock().unwrap()[2]["isLearner"], false);
@@ -116,7 +116,7 @@ fn learner_without_a_pod_is_removed_by_undo() {
 fn etcd_member_that_could_not_join_is_refused() {
     assert_refused(
         &etcd("new", 2, 2).0,
-        &[&ETCD_UP[..], &["--allow", "self-join"]].concat(),
+        &[&ETCD_UP[..], &["--allow", "split-brain"]].concat(),
         "set --initial-cluster-state=existing",
     );
     assert_refused(&etcd("existing", 1, 1).0, &ETCD_UP, "has 3 members; with etcd-1 there are 2");
@@ -206,7 +206,7 @@ fn postgres_without_slot() -> Scene {
 fn standby_without_a_slot_needs_an_override_and_gets_its_slot() {
     let scene = postgres_without_slot();
     assert_refused(&scene, &DB_UP, "db-0 has no slot db_2");
-    let args = [&DB_UP[..], &["--allow", "old-data"]].concat();
+    let args = [&DB_UP[..], &["--allow", "split-brain"]].concat();
     scene.kill_when(&args, |cluster| cluster.all("statefulsets")[0]["spec"]["replicas"] == 3);
     let output = scene.run(&["resume", "db", "--yes", "--take-over"]).expect_exit(0);
     assert!(output.contains("make db-2 replicate from db-0: done"), "{output:?}");
@@ -287,5 +287,5 @@ fn volume_of_a_fenced_primary_is_never_reused() {
     let key = kubectl_stateful::model::fence_taint(&"shop".into(), &"db-2".into());
     let node = format!("nodes/{}", scene.names("nodes")[0]);
     scene.patch(&node, json!({"spec": {"taints": [{"key": key, "value": "db-2", "effect": "NoSchedule"}]}}));
-    assert_refused(&scene, &[&DB_UP[..], &["--allow", "old-data"]].concat(), "it is a fenced primary");
+    assert_refused(&scene, &[&DB_UP[..], &["--allow", "split-brain"]].concat(), "it is a fenced primary");
 }

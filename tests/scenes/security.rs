@@ -202,7 +202,7 @@ fn text_of_a_journal_cannot_control_the_terminal_or_start_a_line() {
     }
 }
 
-const SCALE_DOWN: [&str; 9] = ["scale-down", "q", "--by", "1", "--allow", "no-drain", "--yes", "--step-timeout", "1s"];
+const SCALE_DOWN: [&str; 9] = ["scale-down", "q", "--by", "1", "--allow", "data-loss", "--yes", "--step-timeout", "1s"];
 
 /// Starts a scale-down that stops while the pod is terminating, and returns the name of its journal.
 fn interrupt(scene: &Scene, flags: &[&str]) -> String {
@@ -232,7 +232,7 @@ fn a_genuine_run_continues_on_another_machine_and_a_changed_one_is_not_trusted()
 fn with_a_namespace_for_journals_those_beside_the_statefulset_are_ignored() {
     let scene = Scene::new("db", "busybox:1.37", 3);
     forge(&scene, &json!({"wait": {"description": ""}}), |_| ());
-    let args = ["scale-down", "db", "--by", "1", "--allow", "no-drain", "--yes"];
+    let args = ["scale-down", "db", "--by", "1", "--allow", "data-loss", "--yes"];
     scene.run(&args).expect_exit(6);
     let before = scene.requests().len();
     scene.run(&[&args[..], &["--journal-namespace", "ops"]].concat()).expect_exit(0);

@@ -167,7 +167,7 @@ fn two_sentinels_remain_only_with_an_override_and_are_reset_only_while_the_maste
         prints(state.replace("node-2.node", "elsewhere").replacen("flags\nmaster", "flags\ns_down,master", 1))
     });
     let stopped =
-        scene.run(&[&down[..], &["--allow", "sentinels", "--yes", "--timeout", "3s"]].concat()).expect_exit(5);
+        scene.run(&[&down[..], &["--allow", "redundancy", "--yes", "--timeout", "3s"]].concat()).expect_exit(5);
     assert!(stopped.contains("the master of mymaster is down"), "{stopped:?}");
 }
 

@@ -8,7 +8,7 @@ use crate::fault::Fault;
 use crate::sample::sample;
 use crate::scene::Scene;
 
-const SCALE_DOWN: [&str; 7] = ["scale-down", "q", "--replicas", "1", "--allow", "no-drain", "--yes"];
+const SCALE_DOWN: [&str; 7] = ["scale-down", "q", "--replicas", "1", "--allow", "data-loss", "--yes"];
 
 /// How many cases run at the same time: they mostly wait.
 const PARALLEL: usize = 4;

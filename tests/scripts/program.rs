@@ -8,8 +8,8 @@ use kubectl_stateful::engine::{
     FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Rejoin, Removal,
     RemovalRequest, SwitchoverPath,
 };
-use kubectl_stateful::model::{Answer, Known, Outcome, Pod as PodModel, Probe, ProbeOutput, Role};
-use kubectl_stateful::plan::{Check, Effect, HELPER_INPUT, ObjectRef, Operation, Step, Undo, Verdict};
+use kubectl_stateful::model::{Answer, Known, Outcome, Pod as PodModel, Probe, ProbeOutput, Role, Verdict};
+use kubectl_stateful::plan::{Check, Effect, HELPER_INPUT, ObjectRef, Operation, Step, Undo};
 
 use super::node::{COMMAND_TIMEOUT_SECONDS, Pod};
 use super::set::{StatefulSet, TIMEOUT, eventually};
@@ -126,7 +126,7 @@ impl StatefulSet {
     pub(crate) fn refusal(&self, word: &str) -> String {
         eventually("a refusal", || {
             let objections = self.promotion(0, 1, OldPrimary::Healthy(self.server(0)), SwitchoverPath::Auto).objections;
-            let found = objections.iter().find(|objection| objection.code == word || objection.allow == Some(word));
+            let found = objections.iter().find(|objection| objection.rule.code() == word);
             found.map(|objection| objection.measured.clone()).ok_or_else(|| format!("{objections:?}"))
         })
     }
@@ -280,7 +280,7 @@ impl StatefulSet {
         let Removal { objections, before, after, .. } =
             self.with_answers(|answers| self.engine.removal(answers, &request));
         // Three pods leave two sentinels, which needs an override.
-        assert!(objections.iter().all(|objection| objection.allow == Some("sentinels")), "{objections:?}");
+        assert!(objections.iter().all(|objection| objection.rule.allow() == Some(Allow::Redundancy)), "{objections:?}");
         self.run_steps(&before);
         self.delete_last_pod();
         self.run_steps(&after);

@@ -121,7 +121,7 @@ fn fail_master(set: &StatefulSet) {
 fn a_role_that_a_new_pod_would_lose_is_refused() {
     let mut set = start_with_data(&REDIS);
     set.remove_pvc_templates();
-    assert_eq!(set.refusal("roleReset"), "redis-0, redis-1 and redis-2 have no configuration file on a PVC");
+    assert_eq!(set.refusal("roleUndeclared"), "redis-0, redis-1 and redis-2 have no configuration file on a PVC");
 }
 
 /// The candidate responds, but receives nothing.

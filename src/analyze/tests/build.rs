@@ -387,7 +387,7 @@ impl TestCluster {
             Safe::No(holds) => ("no", holds),
             Safe::Unknown(holds) => ("unknown", holds),
         };
-        let codes: Vec<_> = holds.iter().map(|hold| hold.code).collect();
+        let codes: Vec<_> = holds.iter().map(|hold| hold.rule.code()).collect();
         format!("{answer} {}", codes.join(" "))
     }
 }

@@ -1,14 +1,14 @@
 //! Clusters in which all members are peers: they have no primary and need none.
 
 use super::build::*;
-use crate::model::{Code, Finding, Known, Member, MemberBlocker, Role, Severity, Topology};
+use crate::model::{Code, Finding, Known, Member, Objection, Role, Rule, Severity, Topology};
 
 fn peer(pod: &str) -> Member {
     Member { role: Known::Value(Role::Peer), shown_as: Some("UN".to_owned()), ..Member::unknown(pod.into(), "") }
 }
 
-fn objection(pod: &str, code: &'static str, why: Known<String>) -> MemberBlocker {
-    MemberBlocker { pod: pod.into(), code, why }
+fn objection(pod: &str, rule: Rule, why: Known<String>) -> Objection {
+    rule.for_now(why).about(pod.into())
 }
 
 /// A cluster of peers with one change.
@@ -37,7 +37,7 @@ fn an_objection_of_the_engine_applies_only_to_its_ordinal() {
         let known = Known::Value("k1 would keep 0 of 1 copies".to_owned());
         let unknown = Known::unknown("replication is not known (not asked)");
         cluster.topology.objections =
-            vec![objection("db-0", "quorum", known.clone()), objection("db-1", "quorum", unknown)];
+            vec![objection("db-0", Rule::Quorum, known.clone()), objection("db-1", Rule::Quorum, unknown)];
     });
     assert_eq!([cluster.safe(0), cluster.safe(1), cluster.safe(2)], ["no quorum", "unknown quorum", "yes"]);
     assert_eq!(cluster.report().head.verdict, "safe to stop: db-2");

@@ -12,16 +12,15 @@ mod volumes;
 
 use serde_json::Value;
 
+use super::{Address, Cluster, ClusterError, RequestMode};
+use crate::model::{HELPER_LABEL, RetainedData, Rule};
+use crate::phrase::kubectl;
+use crate::plan::{Plan, Relocation, RunId, Stage, WorkloadRef};
 pub(crate) use copy::{CopyError, VolumeCopy};
 use pods::Side;
 use swap::Direction;
 pub(crate) use swap::FinalCopy;
 pub(super) use volumes::replacement_claim;
-
-use super::{Address, Cluster, ClusterError, RequestMode};
-use crate::model::{HELPER_LABEL, RetainedData};
-use crate::phrase::kubectl;
-use crate::plan::{Plan, Relocation, RunId, Stage, WorkloadRef};
 
 /// A migration and the run that it belongs to.
 #[derive(Clone, Copy)]
@@ -143,8 +142,8 @@ impl Cluster {
             Stage::Finalize => {
                 complete!(self.rebind_claims(context, Direction::ToNew));
                 let may_lack_data = context.relocation.may_have_diverged
-                    || context.plan.allows("diverged")
-                    || context.plan.allows("own-writes");
+                    || context.plan.accepts(Rule::Diverged)
+                    || context.plan.accepts(Rule::OwnWrites);
                 let data = if may_lack_data { RetainedData::Unique } else { RetainedData::Superseded };
                 self.retain_old_volumes(context, data).await?;
                 self.finalize(context).await?;

@@ -21,7 +21,7 @@ use crate::cluster::pod_template::elements;
 use crate::cluster::{Cluster, ClusterError, RequestMode, Stopwatch};
 use crate::model::{OUT_OF_SERVICE_TAINT, RetainedData, SWAPPED_LABEL};
 use crate::phrase::kubectl;
-use crate::plan::{CURRENT_VOLUME, NEW_VOLUME, OLD_VOLUME, ObjectRef, RelocatedClaim};
+use crate::plan::{ObjectRef, RelocatedClaim, VolumeChoice};
 use crate::wire::parse_bytes;
 
 /// How long a terminating PVC usually remains after its last pod is deleted.
@@ -234,7 +234,7 @@ impl Cluster {
                 Direction::ToOld => current == relocated.volume.name,
             };
         let binding = match (direction, old, new) {
-            _ if !is_own && context.is_undo() && context.plan.allows(CURRENT_VOLUME) => return Ok(None),
+            _ if !is_own && context.is_undo() && context.plan.volume == Some(VolumeChoice::Current) => return Ok(None),
             // The migration of this PVC is complete.
             (Direction::ToNew, _, None) => return Ok(None),
             // The run has not changed this volume, or its undo is complete.
@@ -244,18 +244,19 @@ impl Cluster {
                 Binding { relocated, claim, desired, other }
             }
         };
-        let (keep, check) = if direction == Direction::ToNew { ("undo", NEW_VOLUME) } else { ("resume", OLD_VOLUME) };
-        let is_overridden = context.plan.allows(check);
+        let (keep, check) =
+            if direction == Direction::ToNew { ("undo", VolumeChoice::New) } else { ("resume", VolumeChoice::Old) };
+        let is_overridden = context.plan.volume == Some(check);
         if !is_own && current == relocated.volume.name {
             let member = &context.relocation.member;
             return Err(ClusterError::Conflict(format!(
-                "{member} is back on its old volume, and may have written data there: complete the undo with `undo --allow {OLD_VOLUME}`"
+                "{member} is back on its old volume, and may have written data there: complete the undo with `undo --volume old`"
             )));
         }
         if !is_own && !is_overridden {
             return Err(ClusterError::Conflict(format!(
-                "another user has replaced pvc/{}: it has pv/{current} now, and the data of {} is on pv/{}; `resume --allow {check}` \
-                 binds that volume again, `{keep} --allow {CURRENT_VOLUME}` keeps the current one",
+                "another user has replaced pvc/{}: it has pv/{current} now, and the data of {} is on pv/{}; `resume --volume {check}` \
+                 binds that volume again, `{keep} --volume current` keeps the current one",
                 relocated.claim.name,
                 context.relocation.member,
                 text(&binding.desired, "/metadata/name"),

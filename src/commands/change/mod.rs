@@ -17,25 +17,21 @@ use tokio::time::Instant;
 
 use self::recovery::should_roll_back;
 pub(super) use self::rolling::Rolling;
-pub(super) use self::trust::scope_hint;
 use super::Context;
 use super::journal_args::{
     JournalArgs, LOCAL_HINT, journal_failure, resume_hint, warn_unreadable_journals, with_recovery_hints,
 };
 use crate::cluster::{Cluster, RequestMode, parse_duration};
-use crate::execute::ExecutionTarget;
-use crate::execute::{ExecutionOptions, Interrupt, LiveCluster, SendError, StopReason, execute};
+use crate::execute::{ExecutionOptions, ExecutionTarget, Interrupt, LiveCluster, SendError, StopReason, execute};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals, RunJournal};
-use crate::model::Namespace;
-use crate::phrase;
-use crate::plan::RequiredReads;
+use crate::model::{Accepted, Namespace, Objection, Overrides};
 use crate::plan::{
-    Approved, Confirmation, Consent, Effect, Event, Permission, Plan, RunId, Step, Timeout, WorkloadRef,
+    Approved, Confirmation, Consent, Effect, Event, Permission, Plan, RequiredReads, RunId, Step, Timeout, WorkloadRef,
 };
-use crate::planner;
 use crate::ui::Written;
 use crate::view::{Screen, json, plan};
+use crate::{phrase, planner};
 
 /// The hint for a missing permission.
 pub(super) const RBAC_HINT: &str = "docs/rbac.md lists the permissions for this command";
@@ -447,4 +443,18 @@ fn deletion_confirmations<'s>(steps: impl IntoIterator<Item = &'s Step>) -> impl
 
 fn unexpected(error: impl std::fmt::Display) -> Failure {
     Failure::from(io::Error::other(error.to_string()))
+}
+
+/// Returns the objections that are overridden, for a plan to list. Fails with the first other one, whose hint is the condition of its override.
+pub(super) fn accept(
+    overrides: &Overrides,
+    objections: impl IntoIterator<Item = Objection>,
+) -> Result<Vec<Accepted>, Failure> {
+    overrides.accept(objections).map_err(|mut remaining| {
+        let Objection { rule, measured, hint, .. } = remaining.swap_remove(0);
+        let force = rule.allow().map(|word| format!("override with --allow {word}"));
+        let hint = hint.into_iter().chain(force).reduce(|condition, force| format!("{condition}, {force}"));
+        hint.into_iter()
+            .fold(Failure::new(FailureKind::Refused, format!("nothing was changed: {measured}")), Failure::hint)
+    })
 }

@@ -1,82 +1,62 @@
 //! Resumes, undoes or abandons a run.
 
-use super::{Change, ChangeArgs, deletion_confirmations, run_id, scope_hint};
+use super::{Change, ChangeArgs, accept, deletion_confirmations, run_id};
 use crate::commands::journal_args::{abandon_hint, journal_failure, resume_hint, undo_hint};
 use crate::execute::{ExecutionTarget, Interrupt, LiveCluster, StopReason, first_step_blocker};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::model::{PodName, Snapshot};
+use crate::model::{Objection, Overrides, PodName, Rule, Snapshot};
 use crate::phrase::kubectl;
 use crate::plan::{
-    CURRENT_VOLUME, Check, Confirmation, Consent, Effect, Goal, JournalEvent, NEW_VOLUME, OLD_VOLUME,
-    OUTDATED_DATA_LOSS, Plan, Progress, Relocation, RequiredReads, ResizeEffect, Run, Stage, Step, WorkloadRef,
+    Check, Confirmation, Consent, Effect, Goal, JournalEvent, OUTDATED_DATA_LOSS, Plan, Progress, Relocation,
+    RequiredReads, ResizeEffect, Run, Stage, Step, VolumeChoice,
 };
-use crate::planner::{self, OUT_OF_SCOPE, UNKNOWN_ROLE};
+use crate::planner;
 use crate::view::{Screen, plan};
 
 /// Names a member that accepts writes, or may, instead of the given primary.
 type FindWriter = fn(&Plan, &Snapshot, &PodName) -> Option<String>;
-
-/// Why a run or its undo must not start or continue.
-struct Refusal {
-    why: String,
-    hint: Option<String>,
-}
-
-impl From<Refusal> for Failure {
-    fn from(Refusal { why, hint }: Refusal) -> Self {
-        hint.into_iter().fold(Self::new(FailureKind::Refused, format!("nothing was changed: {why}")), Self::hint)
-    }
-}
 
 impl Change<'_> {
     /// Continues an interrupted run.
     pub(in crate::commands) async fn resume(
         &self,
         run: &Run,
-        allowed: &[String],
+        (overrides, volume): (&Overrides, Option<VolumeChoice>),
         journals: &Journals<'_>,
         interrupt: &Interrupt,
     ) -> Result<(), Failure> {
         let ui = &self.context.ui;
         let remaining = run.plan.steps.iter().enumerate().filter(|(index, _)| run.progress(*index) != Progress::Done);
         let effects: Vec<_> = remaining.clone().map(|(_, step)| &step.effect).collect();
-        if !allowed.iter().any(|word| word == OUT_OF_SCOPE)
-            && let Some(why) = self.scope_refusal(&run.plan, &effects, run, journals).await?
-        {
-            let refusal = Failure::from(Refusal { why, hint: Some(scope_hint()) });
-            return Err(refusal.hint(abandon_hint(&journals.workload, journals.location)));
-        }
-        let draw =
-            |screen: &Screen| self.stored_plan(&run.plan, run, journals, screen) + "\n" + &plan::run(run, screen);
+        let mut plan = Plan { volume: volume.or(run.plan.volume), ..run.plan.clone() };
+        let scope = accept(overrides, self.check_scope(&run.plan, &effects, run, journals).await?);
+        plan.accepted
+            .extend(scope.map_err(|failure| failure.hint(abandon_hint(&journals.workload, journals.location)))?);
+        // The step that needs this has named the member when the run stopped.
+        let roles = Rule::NotPromoted.unknown("a member that does not respond may have been promoted");
+        plan.accepted.extend(overrides.accept([roles]).unwrap_or_default());
+        let draw = |screen: &Screen| self.stored_plan(&plan, run, journals, screen) + "\n" + &plan::run(run, screen);
         if let Some(dry_run) = self.args.dry_run {
             return self.show(&run.plan, draw, dry_run).await;
         }
         self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
         if run.is_before_fencing() {
-            let hint = Some(undo_hint(&journals.workload, journals.location));
-            return Err(Refusal { why: OUTDATED_DATA_LOSS.to_owned(), hint }.into());
+            return Err(refused(OUTDATED_DATA_LOSS).hint(undo_hint(&journals.workload, journals.location)));
         }
-        let allows_unknown_role = allowed.iter().any(|word| word == UNKNOWN_ROLE);
         let check_roles = async || {
-            if let Goal::Undo { of } = &run.plan.goal
-                && !allows_unknown_role
-            {
+            if let Goal::Undo { of } = &run.plan.goal {
                 let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
-                if let Some(original) = found.readable().find(|original| original.plan.id == *of)
-                    && let Some(refusal) =
-                        self.role_refusal(&run.plan, original, planner::possible_other_primary).await?
-                {
-                    return Err(Failure::from(refusal));
+                if let Some(original) = found.readable().find(|original| original.plan.id == *of) {
+                    accept(overrides, self.check_roles(&run.plan, original, planner::possible_other_primary).await?)?;
                 }
             }
-            Ok(())
+            Ok::<_, Failure>(())
         };
         check_roles().await?;
         self.check_permissions(&run.plan, journals).await?;
         ui.print_stderr(&draw(&ui.stderr_screen()));
-        let volumes = allowed.iter().filter(|word| [CURRENT_VOLUME, NEW_VOLUME, OLD_VOLUME].contains(&word.as_str()));
-        if volumes.clone().any(|word| word != CURRENT_VOLUME) {
+        if matches!(volume, Some(VolumeChoice::Old | VolumeChoice::New)) {
             ui.warn("if the member uses another volume, it is evicted and restarts without the data on it; that volume is retained");
         }
         if let Some(rolling) = &run.plan.part_of {
@@ -89,9 +69,6 @@ impl Change<'_> {
         if matches!(consent, Consent::Prompt) {
             check_roles().await?;
         }
-        let mut plan = run.plan.clone();
-        plan.overrides.extend(allows_unknown_role.then(|| planner::ROLES_CONFIRMED.to_owned()));
-        plan.overrides.extend(volumes.cloned());
         let approved = plan.approve(consent);
         let journal = journals.reopen(run, JournalEvent::Resumed).await.map_err(|error| journal_failure(&error))?;
         let result = Box::pin(self.run_steps(&approved, journal, journals, interrupt)).await;
@@ -105,26 +82,24 @@ impl Change<'_> {
     pub(in crate::commands) async fn undo(
         &self,
         run: &Run,
-        allowed: Vec<String>,
+        (overrides, volume): (&Overrides, Option<VolumeChoice>),
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
         if run.is_restart_without_leftovers() || super::rolling::is_irreversible(run) {
             return self.undo_restart(run, journals).await;
         }
-        let mut undo = self.plan_undo(run);
-        undo.overrides.extend(allowed);
+        let mut undo = Plan { volume, ..self.plan_undo(run) };
         undo.confirmations.extend(old_volume_confirmation(&undo));
         self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
-        let check = async || {
-            let Some(refusal) = self.undo_refusal(&undo, run, planner::possible_other_primary, journals).await? else {
-                return Ok(());
-            };
+        let check = async |undo: &Plan, overrides: &Overrides| {
+            let objections =
+                self.undo_objections(undo, run, (planner::possible_other_primary, overrides), journals).await?;
             let (workload, location) = (&journals.workload, journals.location);
             let hints =
                 run.is_unfinished().then(|| [resume_hint(workload, location), abandon_hint(workload, location)]);
-            Err(hints.into_iter().flatten().fold(refusal.into(), Failure::hint))
+            accept(overrides, objections).map_err(|failure| hints.into_iter().flatten().fold(failure, Failure::hint))
         };
-        check().await?;
+        undo.accepted = check(&undo, overrides).await?;
         let draw = |screen: &Screen| self.stored_plan(&undo, run, journals, screen);
         if let Some(dry_run) = self.args.dry_run {
             return self.show(&undo, draw, dry_run).await;
@@ -133,20 +108,21 @@ impl Change<'_> {
         let consent = if undo.steps.is_empty() { Consent::Earlier } else { self.confirm_plan(&undo, draw)? };
         // The confirmation may have taken an hour.
         if matches!(consent, Consent::Prompt) {
-            check().await?;
+            check(&undo, &undo.overrides()).await?;
         }
         self.execute_undo(undo, run, consent, journals).await
     }
 
     /// Refuses to restore a primary while another member may accept writes. This cannot be a precondition of a step, because the
     /// undo itself restarts members.
-    async fn role_refusal(&self, undo: &Plan, run: &Run, find_writer: FindWriter) -> Result<Option<Refusal>, Failure> {
+    async fn check_roles(&self, undo: &Plan, run: &Run, find_writer: FindWriter) -> Result<Option<Objection>, Failure> {
         let Some(primary) = planner::restored_primary(run) else { return Ok(None) };
         let reads = RequiredReads { pods: true, members: true, ..RequiredReads::default() };
         let snapshot = Box::pin(LiveCluster::new(self.cluster, undo, self.context.now).observe(reads)).await?;
-        Ok(find_writer(undo, &snapshot, &primary).map(|why| Refusal {
-            why: format!("{primary} could become a second primary: {why}"),
-            hint: Some(format!("if that member was not promoted, override with --allow {UNKNOWN_ROLE}")),
+        Ok(find_writer(undo, &snapshot, &primary).map(|why| {
+            Rule::NotPromoted
+                .unknown(format!("{primary} could become a second primary: {why}"))
+                .hint("if that member was not promoted")
         }))
     }
 
@@ -155,77 +131,38 @@ impl Change<'_> {
         planner::undo(run, run_id(now), now)
     }
 
-    /// Returns why an undo must not start. This is checked in advance, because an undo that fails at its first step remains
+    /// The reasons why an undo must not start. They are checked in advance, because an undo that fails at its first step remains
     /// unfinished and blocks other changes.
-    async fn undo_refusal(
+    async fn undo_objections(
         &self,
         undo: &Plan,
         run: &Run,
-        find_writer: FindWriter,
+        (find_writer, overrides): (FindWriter, &Overrides),
         journals: &Journals<'_>,
-    ) -> Result<Option<Refusal>, Failure> {
-        let id = &run.plan.id;
-        let refuse = |why: String, hint: Option<String>| Ok(Some(Refusal { why, hint }));
-        // The target node may have failed before the member has started there.
-        let can_return = run.is_unfinished() && undo.stage(Stage::SwapBack).is_some();
-        let is_overridden = can_return && (undo.allows(OLD_VOLUME) || undo.allows(CURRENT_VOLUME));
-        if let Some(why) = run.irreversible_reason().filter(|_| !is_overridden) {
-            let WorkloadRef { name, namespace, .. } = &journals.workload;
-            let message = format!("run {id} is past its point of no return");
-            if run.plan.is_failover() {
-                return refuse(format!("{message}: the old primary can only return as a replica"), None);
-            }
-            // Text from a journal is never a hint.
-            let Goal::Promote { from: Some(from), failover: false, .. } = &run.plan.goal else {
-                let hint =
-                    format!("to start it with its older data on its old node, override with --allow {OLD_VOLUME}");
-                return refuse(format!("{message}: {why}"), can_return.then_some(hint));
-            };
-            let command = kubectl("stateful promote {} --to {} -n {}", &[name, from, namespace]);
-            let when = if run.is_unfinished() { "once it has finished, " } else { "" };
-            return refuse(message, Some(format!("{when}switch back with `{command}`")));
+    ) -> Result<Vec<Objection>, Failure> {
+        if let Some(irreversible) = planner::check_reversible(run, undo) {
+            return Ok(vec![irreversible]);
         }
         let effects: Vec<_> = undo.steps.iter().map(|step| &step.effect).collect();
-        if !undo.allows(OUT_OF_SCOPE)
-            && let Some(why) = self.scope_refusal(undo, &effects, run, journals).await?
-        {
-            return refuse(why, Some(scope_hint()));
-        }
-        if let Some(member) = run.rebuilt_with_unknown_role().filter(|_| !undo.allows(OLD_VOLUME)) {
-            return refuse(
-                format!(
-                    "{member} was no working replica when it was rebuilt: on its old volume, it may start as a second primary"
-                ),
-                Some("if it was a replica, override with --allow old-volume".to_owned()),
-            );
-        }
-        if let Some(why) = run.stale_primary_risk().filter(|_| !undo.allows("stale-data")) {
-            return refuse(
-                why.to_owned(),
-                Some("to discard the newer data of the replicas, override with --allow stale-data".to_owned()),
-            );
-        }
-        if undo.steps.is_empty() && !undo.notes.is_empty() {
-            return refuse(undo.notes.join("; "), None);
-        }
-        if let Some(why) = first_step_blocker(undo, &LiveCluster::new(self.cluster, undo, self.context.now)).await? {
-            return refuse(why, None);
-        }
-        let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
-        let position = |id| found.readable().position(|run| run.plan.id == id);
+        let mut found = Vec::from_iter(self.check_scope(undo, &effects, run, journals).await?);
+        found.extend(planner::undo_risks(run, undo));
+        let Ok(accepted) = overrides.accept(found.clone()) else { return Ok(found) };
+        let undo = &Plan { accepted, ..undo.clone() };
+        found.extend(first_step_blocker(undo, &LiveCluster::new(self.cluster, undo, self.context.now)).await?);
+        let runs = journals.runs().await.map_err(|error| journal_failure(&error))?;
+        let position = |id| runs.readable().position(|run| run.plan.id == id);
         let later =
-            found.last_promotion().filter(|promotion| position(promotion.plan.id.clone()) > position(id.clone()));
-        if let Some(later) = later {
-            return refuse(
-                format!("run {id} is out of date: \"{}\" changed the roles afterwards", later.plan.goal),
-                None,
-            );
+            runs.last_promotion().filter(|later| position(later.plan.id.clone()) > position(run.plan.id.clone()));
+        found.extend(later.map(|later| {
+            Rule::Changed.permanent(format!(
+                "run {} is out of date: \"{}\" changed the roles afterwards",
+                run.plan.id, later.plan.goal
+            ))
+        }));
+        if !undo.steps.is_empty() {
+            found.extend(self.check_roles(undo, run, find_writer).await?);
         }
-        if undo.steps.is_empty() || undo.allows(UNKNOWN_ROLE) {
-            Ok(None)
-        } else {
-            self.role_refusal(undo, run, find_writer).await
-        }
+        Ok(found)
     }
 
     async fn execute_undo(
@@ -320,7 +257,7 @@ impl Change<'_> {
             claim.meta.name, relocation.member
         );
         let (workload, location) = (&journals.workload, journals.location);
-        let failure = Failure::from(Refusal { why, hint: Some(resume_hint(workload, location)) });
+        let failure = refused(&why).hint(resume_hint(workload, location));
         Err(if run.is_closed() { failure } else { failure.hint(undo_hint(workload, location)) })
     }
 
@@ -334,9 +271,9 @@ impl Change<'_> {
         } else {
             planner::possible_other_primary
         };
-        match self.undo_refusal(&undo, run, find_writer, journals).await {
-            Ok(None) => {}
-            Ok(Some(Refusal { why, .. })) => {
+        match self.undo_objections(&undo, run, (find_writer, &Overrides::default()), journals).await.as_deref() {
+            Ok([]) => {}
+            Ok([Objection { measured: why, .. }, ..]) => {
                 self.context.ui.warn(&format!("the run is not undone automatically: {why}"));
                 return Err(self.stop_failure(stop, run, journals));
             }
@@ -354,7 +291,7 @@ impl Change<'_> {
 /// The confirmation of an undo that may leave writes behind on another volume.
 fn old_volume_confirmation(undo: &Plan) -> Option<Confirmation> {
     let (_, Relocation { member, .. }) =
-        undo.stage(Stage::SwapBack).filter(|(_, copy)| !copy.empty && undo.allows(OLD_VOLUME))?;
+        undo.stage(Stage::SwapBack).filter(|(_, copy)| !copy.empty && undo.volume == Some(VolumeChoice::Old))?;
     let statement =
         format!("{member} is evicted if it runs, and restarts without the data that it has written to other volumes");
     Some(Confirmation { statement, word: member.to_string() })
@@ -400,4 +337,8 @@ pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
 /// Whether a step measures the data loss again. Once its pod is deleted, it cannot be repeated.
 fn measures_data_loss(step: &Step) -> bool {
     step.requires.iter().any(|check| matches!(check, Check::DataLossAtMost { .. }))
+}
+
+fn refused(why: &str) -> Failure {
+    Failure::new(FailureKind::Refused, format!("nothing was changed: {why}"))
 }

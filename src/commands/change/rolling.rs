@@ -16,12 +16,12 @@ use crate::commands::promote::plan_promotion;
 use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::model::{Snapshot, Workload};
+use crate::model::{Objection, Snapshot, Workload};
 use crate::phrase::{self, kubectl};
-use crate::plan::{Consent, Goal, JournalEvent, ObjectionKind, Plan, Resized, RestartKind, Run, Timeout, WorkloadRef};
+use crate::plan::{Consent, Goal, JournalEvent, Plan, Resized, RestartKind, Run, Timeout, WorkloadRef};
 use crate::planner::{self, Action, Refusal, Restart, Situation};
-
-use crate::view::{self, restart::Outline};
+use crate::view;
+use crate::view::restart::Outline;
 
 /// How long the next action may wait for the other members, in addition to `minReadySeconds`.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
@@ -112,7 +112,8 @@ impl Rolling<'_> {
     }
 
     fn actions(&self, snapshot: &Snapshot) -> Result<Result<Vec<Action>, Refusal>, Failure> {
-        Ok(planner::outline(&self.input.situation(snapshot, self.criteria)?, &self.restart))
+        Ok(planner::outline(&self.input.situation(snapshot, self.criteria)?, &self.restart)
+            .map(|schedule| schedule.actions))
     }
 
     /// Plans an action from a snapshot; `None` if its candidate is not known yet.
@@ -175,7 +176,7 @@ impl Rolling<'_> {
         }
         let set = self.workload(snapshot)?;
         let members = actions.iter().filter(|action| matches!(action, Action::Restart { .. })).count();
-        let is_unverified = shown.iter().flat_map(|action| &action.plan).any(Plan::is_unverified);
+        let is_unverified = shown.iter().flat_map(|action| &action.plan).any(|plan| plan.unverified);
         let operation = match (members, storage) {
             (_, Some(storage)) => {
                 format!("{} of volume {} to {}", kind.noun(), storage.volume.template, storage.volume)
@@ -201,7 +202,6 @@ impl Rolling<'_> {
             (members > 0 && kind == RestartKind::Expansion)
                 .then(|| "the file systems have not grown while they are mounted".to_owned()),
             (kind == RestartKind::Canary).then(|| "other pods keep their revision until the next `rollout`".to_owned()),
-            (!self.restart.allowed.is_empty()).then(|| format!("overrides: {}", self.restart.allowed.join(", "))),
         ];
         Ok(Outline {
             headline,
@@ -286,7 +286,7 @@ impl Rolling<'_> {
             };
             let limit = started + timeout + Duration::from_secs(min_ready_seconds(&snapshot));
             let limit = deadline.map_or(limit, |deadline| deadline.min(limit));
-            if Instant::now() >= limit || refusal.objections.iter().any(|one| one.kind == ObjectionKind::Permanent) {
+            if Instant::now() >= limit || refusal.objections.iter().any(Objection::is_lasting) {
                 return Err(self.change.refusal_failure(&refusal));
             }
             // The values in a reason change constantly.

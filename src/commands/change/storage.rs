@@ -7,9 +7,9 @@ use crate::commands::migrate::Member;
 use crate::commands::plan_input::find_workload;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals};
-use crate::model::{PodName, Snapshot};
+use crate::model::{Objection, PodName, Snapshot};
 use crate::phrase::kubectl;
-use crate::plan::{Objection, Plan, StorageChange, WorkloadRef};
+use crate::plan::{Plan, StorageChange, WorkloadRef};
 use crate::planner::{self, Migrate, Refusal};
 
 impl Rolling<'_> {
@@ -59,9 +59,9 @@ impl Rolling<'_> {
         pod: &PodName,
         is_demoted_first: bool,
     ) -> Result<Plan, Failure> {
-        let (allowed, volume, copy) =
-            (self.restart.allowed.clone(), Some(storage.volume.clone()), storage.copy.clone());
-        let request = &Migrate { allowed, volume, may_stay: true, copy, ..Migrate::default() };
+        let (overrides, volume, copy) =
+            (self.restart.overrides.clone(), Some(storage.volume.clone()), storage.copy.clone());
+        let request = &Migrate { overrides, volume, may_stay: true, copy, ..Migrate::default() };
         let member = Member { change: self.change, input: self.input, criteria: self.criteria, pod, request };
         let plan = if is_demoted_first { member.preview(snapshot).await? } else { member.plan(snapshot).await? };
         // The outline has them once for all members.

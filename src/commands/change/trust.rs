@@ -4,10 +4,10 @@ use super::Change;
 use crate::execute::{ExecutionTarget, LiveCluster};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::phrase;
+use crate::model::{Objection, Rule};
 use crate::plan::{Effect, Plan, Run};
-use crate::planner::{self, OUT_OF_SCOPE};
 use crate::view::plan;
+use crate::{phrase, planner};
 
 impl Change<'_> {
     /// Refuses `--yes` for a foreign run, unless the user has named it.
@@ -28,13 +28,13 @@ impl Change<'_> {
     }
 
     /// Returns why these effects of a plan that comes from the journal of `run` must not be sent.
-    pub(in crate::commands) async fn scope_refusal(
+    pub(in crate::commands) async fn check_scope(
         &self,
         plan: &Plan,
         effects: &[&Effect],
         run: &Run,
         journals: &Journals<'_>,
-    ) -> Result<Option<String>, Failure> {
+    ) -> Result<Option<Objection>, Failure> {
         // Each stage of a recreation compares the plan with the StatefulSet, or with what is left of it.
         if effects.is_empty() || plan.is_recreation() || journals.is_own(run) {
             return Ok(None);
@@ -42,16 +42,17 @@ impl Change<'_> {
         let reads = planner::scope_reads(effects.iter().copied());
         let snapshot = Box::pin(LiveCluster::new(self.cluster, plan, self.context.now).observe(reads)).await?;
         let Some(workload) = snapshot.workloads.iter().find(|set| set.meta.uid == plan.workload.uid) else {
-            return Ok(Some(format!("statefulset/{} was deleted", plan.workload.name)));
+            return Ok(Some(Rule::Deleting.permanent(format!("statefulset/{} was deleted", plan.workload.name))));
         };
         let found = planner::out_of_scope(workload, &snapshot, effects.iter().copied());
         Ok((!found.is_empty()).then(|| {
-            format!(
+            let measured = format!(
                 "run {} was not recorded on this machine, and its journal refers to {}, which may not belong to {}",
                 run.plan.id,
                 phrase::list(&found),
                 workload.display()
-            )
+            );
+            Rule::Journal.permanent(measured).hint("if you know who started the run and that it is genuine")
         }))
     }
 
@@ -73,9 +74,4 @@ impl Change<'_> {
         ));
         plan::plan(plan, plan::Detail::Operations, screen)
     }
-}
-
-/// The hint for a refusal by [`Change::scope_refusal`].
-pub(in crate::commands) fn scope_hint() -> String {
-    format!("if you know who started the run and that it is genuine, override with --allow {OUT_OF_SCOPE}")
 }

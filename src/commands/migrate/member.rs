@@ -5,13 +5,12 @@ use std::time::Duration;
 use kubectl_stateful_mover::program::find_mover;
 
 use crate::analyze::Criteria;
-use crate::commands::change::{Change, run_id};
+use crate::commands::change::{Change, accept, run_id};
 use crate::commands::journal_args::journal_failure;
 use crate::commands::plan_input::PlanInput;
 use crate::commands::promote;
 use crate::failure::{Failure, FailureKind};
-use crate::model::{PodName, Snapshot, Workload};
-use crate::phrase::kubectl;
+use crate::model::{Objection, PodName, Rule, Snapshot, Workload};
 use crate::plan::{Plan, Relocation, Stage, WorkloadRef};
 use crate::planner::{self, Migrate, Refusal, Situation};
 
@@ -54,8 +53,7 @@ impl Member<'_> {
 
     /// Plans the migration of a primary as it will be after a switchover. This plan is only shown.
     pub(in crate::commands) async fn preview(&self, snapshot: &Snapshot) -> Result<Plan, Failure> {
-        let mut request = self.request.clone();
-        request.allowed.extend(["downtime", "empty-primary"].map(str::to_owned));
+        let request = Migrate { is_demoted_first: true, ..self.request.clone() };
         Member { request: &request, ..*self }.plan(snapshot).await
     }
 
@@ -81,7 +79,7 @@ impl Member<'_> {
     /// The member that becomes the primary first; `None` if this one is no primary, or stays it.
     pub(super) fn successor(&self, snapshot: &Snapshot) -> Result<Option<PodName>, Failure> {
         let situation = self.input.situation(snapshot, self.criteria)?;
-        let switches = situation.is_primary(self.pod) && !self.request.allowed.iter().any(|word| word == "downtime");
+        let switches = situation.is_primary(self.pod) && !self.request.overrides.allows(Rule::Primary);
         Ok(situation
             .node_of(self.pod)
             .filter(|_| switches)
@@ -118,38 +116,28 @@ impl Member<'_> {
     }
 
     /// Refuses if a PVC from which the member has resynced is gone. All members may then be in sync, and empty.
-    async fn require_sources(&self, workload: &Workload, snapshot: &Snapshot) -> Result<(), Failure> {
-        if self.request.allowed.iter().any(|word| word == "diverged") {
-            return Ok(());
-        }
+    async fn check_sources(&self, workload: &Workload, snapshot: &Snapshot) -> Result<Option<Objection>, Failure> {
         let Change { context, cluster, args, .. } = self.change;
         let journals = context.journals(cluster, WorkloadRef::of(workload), &args.journal_args).await;
         let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
         let loss = planner::lost_source(&found.readable().collect::<Vec<_>>(), self.pod, snapshot);
-        loss.map_or(Ok(()), |why| {
-            let finish =
-                kubectl("stateful migrate {} --finish --allow diverged -n {}", &[self.pod, &workload.meta.namespace]);
-            Err(Failure::new(
-                FailureKind::Refused,
-                format!("nothing was changed: {} has resynced, and {why}", self.pod),
-            )
-            .hint(format!("only if the running members have all data: `{finish}`")))
-        })
+        Ok(loss.map(|why| {
+            Rule::Diverged
+                .permanent(format!("{} has resynced, and {why}", self.pod))
+                .hint("only if the running members have all data")
+        }))
     }
 
     /// Deletes the old volumes.
     pub(in crate::commands) async fn finish(&self, workload: &Workload) -> Result<(), Failure> {
         let build_plan = async || {
             let (snapshot, now) = (self.read().await?, (self.change.context.now)());
-            self.require_sources(workload, &snapshot).await?;
-            planner::finish(
-                &self.input.situation(&snapshot, self.criteria)?,
-                self.pod,
-                &self.request.allowed,
-                run_id(now),
-                now,
-            )
-            .map_err(|refusal| self.change.refusal_failure(&refusal))
+            let accepted = accept(&self.request.overrides, self.check_sources(workload, &snapshot).await?)?;
+            let situation = self.input.situation(&snapshot, self.criteria)?;
+            let plan = planner::finish(&situation, self.pod, &self.request.overrides, run_id(now), now);
+            let mut plan = plan.map_err(|refusal| self.change.refusal_failure(&refusal))?;
+            plan.accepted.extend(accepted);
+            Ok(plan)
         };
         Box::pin(self.change.plan_and_run(WorkloadRef::of(workload), build_plan)).await
     }

@@ -7,8 +7,6 @@ mod node;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-pub(super) use member::Member;
-
 use super::Context;
 use super::plan_input::{PlanArgs, PlanInput, find_member, find_workload, to_timeout};
 use super::resize::{TemplateArgs, parse_volume_size};
@@ -20,6 +18,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::model::{NodeName, PodName, Workload, WorkloadName, parse_ordinal};
 use crate::plan::{CopyOptions, RestartKind, StorageChange};
 use crate::planner::{Migrate, Strategy};
+pub(super) use member::Member;
 
 /// Arguments of `migrate`.
 #[derive(Clone, Debug, clap::Args)]
@@ -73,9 +72,8 @@ pub struct Args {
     /// How much of the copy to verify while the member is down
     #[arg(long, value_enum, value_name = "incremental|full", default_value = "incremental")]
     verify: Verify,
-    /// Override a safety check
-    #[arg(long, value_name = "CHECK", value_delimiter = ',', value_parser = super::allowed_parser(&[OVERRIDES, super::rebuild::OVERRIDES, super::restart::OVERRIDES].concat()))]
-    allow: Vec<String>,
+    #[command(flatten)]
+    allow: super::AllowArgs,
     #[command(flatten)]
     plan: PlanArgs,
 }
@@ -112,9 +110,6 @@ impl From<StrategyArg> for Strategy {
         }
     }
 }
-
-/// The values of `--allow` that apply only to a migration.
-const OVERRIDES: &[&str] = &["not-ready", "other-node"];
 
 /// Migrates a member and its volumes.
 ///
@@ -186,7 +181,7 @@ impl Args {
         Migrate {
             to: self.to.as_deref().map(parse_node),
             strategy: self.strategy.into(),
-            allowed: self.allow.clone(),
+            overrides: self.allow.overrides(),
             interactive: !self.plan.change.skips_confirmation(),
             copy: CopyOptions {
                 max_downtime_seconds: self.max_downtime.as_secs().max(1),
@@ -206,7 +201,7 @@ impl Args {
         }
         let rolling = RollingArgs { max_lag: Size(DEFAULT_MAX_LAG_BYTES), step_timeout: None, plan: self.plan.clone() };
         let storage = StorageChange { copy: self.request().copy, ..storage };
-        rolling.change_storage((context, cluster), &self.allow, RestartKind::Migration, storage).await
+        rolling.change_storage((context, cluster), self.allow.overrides(), RestartKind::Migration, storage).await
     }
 }
 

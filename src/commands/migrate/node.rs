@@ -110,7 +110,7 @@ fn describe(plan: &Plan) -> Action {
         let description = format!("{namespace}: switch over from {from} to {to}, or the best candidate by then");
         return Action { description, plan: Some(plan.clone()) };
     }
-    let unverified = if plan.is_unverified() { " (UNVERIFIED)" } else { "" };
+    let unverified = if plan.unverified { " (UNVERIFIED)" } else { "" };
     // Notes with a command are about the cleanup, and are printed after each run. Those about a node that is down matter now.
     let notes =
         plan.notes.iter().filter(|note| !note.contains('`') || !plan.confirmations.is_empty()).cloned().collect();

@@ -1,7 +1,7 @@
 //! Mode and streams of a node (`nodetool netstats`).
 
 use crate::engine::answer::one_line;
-use crate::plan::Measure;
+use crate::model::Measure;
 
 /// Mode and streams of one node.
 #[derive(Clone, Debug, PartialEq, Eq)]

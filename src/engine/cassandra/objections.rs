@@ -3,7 +3,7 @@
 use super::description::{Description, Keyspace, Replication};
 use super::ring::Liveness;
 use super::topology::{ProbedPod, RingMember, RingView};
-use crate::model::{Known, MemberBlocker, Needs, Part, PartCopy, Topology};
+use crate::model::{Known, Needs, Part, PartCopy, Rule, Topology};
 use crate::phrase::{agree, few};
 
 /// Keyspaces with traces and the repair history; clients do not need them.
@@ -19,12 +19,12 @@ struct Blockers<'s> {
 }
 
 impl Blockers<'_> {
-    fn add(&mut self, code: &'static str, why: String) {
-        self.topology.objections.push(MemberBlocker { pod: self.probed.pod.name(), code, why: Known::Value(why) });
+    fn add(&mut self, code: Rule, why: String) {
+        self.topology.objections.push(code.transient(why).about(self.probed.pod.name()));
     }
 
-    fn unknown(&mut self, code: &'static str, why: String) {
-        self.topology.objections.push(MemberBlocker { pod: self.probed.pod.name(), code, why: Known::Unknown(why) });
+    fn unknown(&mut self, code: Rule, why: String) {
+        self.topology.objections.push(code.unknown(why).about(self.probed.pod.name()));
     }
 }
 
@@ -36,21 +36,21 @@ pub(super) fn add(topology: &mut Topology, probed: &ProbedPod<'_>, probed_pods: 
     }
     let mut blockers = Blockers { probed, topology };
     if let Some(split) = &view.split {
-        blockers.add("clusters", split.clone());
+        blockers.add(Rule::Clusters, split.clone());
     }
     check_other_nodes(probed, probed_pods, view, &mut blockers);
     let described =
         probed_pods.iter().filter(|other| !other.is_out_of_service()).find_map(|other| other.description.value());
     let Some(description) = described else {
         let why = probed_pods.iter().find_map(|other| other.description.why()).unwrap_or("not queried");
-        blockers.unknown("schema", format!("schema and replication are unknown ({why})"));
+        blockers.unknown(Rule::Health, format!("schema and replication are unknown ({why})"));
         return;
     };
     let schemas =
         probed_pods.iter().filter(|other| !other.is_out_of_service()).filter_map(|other| other.description.value());
     let schemas = schemas.map(|description| description.schemas).max().unwrap_or(1);
     if schemas > 1 {
-        blockers.add("schema", format!("the nodes have {schemas} schema versions"));
+        blockers.add(Rule::Health, format!("the nodes have {schemas} schema versions"));
     }
     add_keyspaces(description, view, &mut blockers);
 }
@@ -70,13 +70,13 @@ fn check_other_nodes(
     let others = || view.members.values().filter(|member| !is_own(member));
     let down: Vec<String> = others().filter(|member| member.node.liveness != Liveness::Up).map(describe).collect();
     if !down.is_empty() {
-        blockers.add("memberDown", format!("{} {}", few(&down), agree(down.len(), "is not up")));
+        blockers.add(Rule::MemberDown, format!("{} {}", few(&down), agree(down.len(), "is not up")));
     }
     let up = |member: &&RingMember<'_>| member.node.liveness == Liveness::Up && !member.is_normal();
     let changing: Vec<String> = view.members.values().filter(up).map(describe).collect();
     if !changing.is_empty() {
         let are = agree(changing.len(), "is joining, leaving or moving");
-        blockers.add("membersChanging", format!("{} {are}", few(&changing)));
+        blockers.add(Rule::MembersChanging, format!("{} {are}", few(&changing)));
     }
 }
 
@@ -84,7 +84,7 @@ fn check_other_nodes(
 fn add_keyspaces(description: &Description, view: &RingView<'_>, blockers: &mut Blockers<'_>) {
     let keyspaces = match &description.keyspaces {
         Known::Value(keyspaces) => keyspaces,
-        Known::Unknown(why) => return blockers.unknown("quorum", format!("replication is unknown ({why})")),
+        Known::Unknown(why) => return blockers.unknown(Rule::Quorum, format!("replication is unknown ({why})")),
     };
     // Data of a node outside the ring does not count as a replica.
     let Some(member) = view.member_of(blockers.probed) else { return };
@@ -94,7 +94,7 @@ fn add_keyspaces(description: &Description, view: &RingView<'_>, blockers: &mut 
             Ok((0, _)) => continue,
             Ok(found) => found,
             Err(class) => {
-                blockers.unknown("quorum", format!("the replication of {} is unknown ({class})", keyspace.name));
+                blockers.unknown(Rule::Quorum, format!("the replication of {} is unknown ({class})", keyspace.name));
                 continue;
             }
         };
@@ -104,8 +104,8 @@ fn add_keyspaces(description: &Description, view: &RingView<'_>, blockers: &mut 
         let is_needed = keyspace.name == AUTH_KEYSPACE && part.shortage(|_| true).is_some();
         match requires_login {
             Some(Known::Value(false)) if is_needed => {}
-            Some(Known::Unknown(why)) if is_needed => blockers.unknown("quorum", logins_unknown(why)),
-            None if is_needed => blockers.unknown("quorum", logins_unknown("no output of nodetool info")),
+            Some(Known::Unknown(why)) if is_needed => blockers.unknown(Rule::Quorum, logins_unknown(why)),
+            None if is_needed => blockers.unknown(Rule::Quorum, logins_unknown("no output of nodetool info")),
             Some(_) | None => blockers.topology.parts.push(part),
         }
     }

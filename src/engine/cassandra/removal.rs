@@ -7,11 +7,9 @@ use super::netstats::Netstats;
 use super::topology::{ProbedPod, RingMember, RingView};
 use super::{nodetool, seeds};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::Known;
+use crate::model::{Known, Objection, Rule, Verdict};
 use crate::phrase::{count, few, kubectl};
-use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When,
-};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo, When};
 
 /// Streaming the data of a large node takes hours; anything longer needs attention.
 const STREAM_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
@@ -27,7 +25,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     if probed.netstats.value().is_some_and(Netstats::is_drained) {
         let measured = format!("{} is drained (nodetool drain)", request.name);
         let rule = "only a running node can be decommissioned";
-        let drained = Objection::new("drained", ObjectionKind::Permanent, measured, rule);
+        let drained = Rule::Health.permanent(measured).limit(rule);
         let hint = format!(
             "restart it first: `{}`",
             kubectl("delete pod {} -n {}", &[&request.name, &request.workload.meta.namespace])
@@ -45,7 +43,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     }
     let mut objections = objections(probed, &probed_pods, &view, request);
     let rule = "all nodes must be in one ring";
-    objections.extend(view.split.iter().map(|split| Objection::new("clusters", ObjectionKind::Transient, split, rule)));
+    objections.extend(view.split.iter().map(|split| Rule::Clusters.transient(split).limit(rule)));
     objections.extend(seeds::objections(probed, &probed_pods, request));
     let decommission = request.container.clone().and_then(|container| decommission_step(probed, container));
     let load = view.member_of(probed).and_then(|member| member.node.load.as_deref()).map(bytes);
@@ -60,7 +58,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 }
 
 fn unknown(why: &str) -> Objection {
-    Objection::new("ring", ObjectionKind::Unknown, why, "the state of the ring must be known")
+    Rule::NotRead.unknown(why).limit("the state of the ring must be known")
 }
 
 fn decommission_step(probed: &ProbedPod<'_>, container: crate::model::ContainerName) -> Option<Step> {
@@ -109,24 +107,18 @@ fn objections(
         .collect();
     if !abnormal.is_empty() {
         let measured = format!("nodes not up and normal: {}", few(&abnormal));
-        found.push(Objection::new(
-            "ring",
-            ObjectionKind::Transient,
-            measured,
-            "every other node must be up and normal (UN)",
-        ));
+        found.push(Rule::NotRead.transient(measured).limit("every other node must be up and normal (UN)"));
     }
     let descriptions = || probed_pods.iter().filter_map(|other| other.description.value());
     match descriptions().next() {
         None => found.push(unknown("schema and replication are unknown")),
         Some(description) => {
             if descriptions().any(|description| description.schemas > 1) {
-                found.push(Objection::new(
-                    "schema",
-                    ObjectionKind::Transient,
-                    "the nodes have different schema versions",
-                    "all nodes must have the same schema version",
-                ));
+                found.push(
+                    Rule::Health
+                        .transient("the nodes have different schema versions")
+                        .limit("all nodes must have the same schema version"),
+                );
             }
             match (&description.keyspaces, view.member_of(probed)) {
                 (Known::Value(keyspaces), Some(member)) => {
@@ -168,13 +160,10 @@ fn check_replication_factor(
         Replication::Other(class) => return Some(unknown(&format!("the replication of {name} is unknown ({class})"))),
     };
     (remaining < factor).then(|| {
-        Objection::new(
-            "replicationFactor",
-            ObjectionKind::Permanent,
-            format!("{} would remain", count(remaining, "node")),
-            format!("keyspace {name} has replication factor {factor}"),
-        )
-        .hint(format!("lower its replication factor first (ALTER KEYSPACE {name}) and run a repair"))
+        Rule::MinReplicas
+            .permanent(format!("{} would remain", count(remaining, "node")))
+            .limit(format!("keyspace {name} has replication factor {factor}"))
+            .hint(format!("lower its replication factor first (ALTER KEYSPACE {name}) and run a repair"))
     })
 }
 
@@ -185,19 +174,13 @@ fn check_cleanups(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Vec<
         let name = &other.pod.meta.name;
         let rule = "no cleanup may run: it deletes data that a leaving node streams";
         match &other.compactions {
-            Known::Value(compactions) if compactions.cleanup_running => Some(Objection::new(
-                "cleanup",
-                ObjectionKind::Transient,
-                format!("nodetool cleanup is running on {name}"),
-                rule,
-            )),
+            Known::Value(compactions) if compactions.cleanup_running => {
+                Some(Rule::MembersChanging.transient(format!("nodetool cleanup is running on {name}")).limit(rule))
+            }
             Known::Value(_) => None,
-            Known::Unknown(why) => Some(Objection::new(
-                "cleanup",
-                ObjectionKind::Unknown,
-                format!("the compactions of {name} are unknown ({why})"),
-                rule,
-            )),
+            Known::Unknown(why) => Some(
+                Rule::MembersChanging.unknown(format!("the compactions of {name} are unknown ({why})")).limit(rule),
+            ),
         }
     };
     others.filter_map(judge).collect()

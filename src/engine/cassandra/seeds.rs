@@ -2,9 +2,8 @@
 
 use super::topology::ProbedPod;
 use crate::engine::RemovalRequest;
-use crate::model::{Known, Pod};
+use crate::model::{Known, Objection, Pod, Rule};
 use crate::phrase::{agree, few};
-use crate::plan::{Objection, ObjectionKind};
 
 const REQUIREMENT: &str = "a starting node must reach a seed";
 
@@ -41,13 +40,15 @@ pub(super) fn objections(
         let lists = agree(dependent.len(), "lists");
         let measured = format!("{} {lists} {} as the only seed", few(&dependent), probed.pod.meta.name);
         found.push(
-            Objection::new("seed", ObjectionKind::Permanent, measured, REQUIREMENT)
+            Rule::Settings
+                .permanent(measured)
+                .limit(REQUIREMENT)
                 .hint("add a remaining node as a seed first (`seeds` in cassandra.yaml, CASSANDRA_SEEDS)"),
         );
     }
     if let Some((name, why)) = unknown.first() {
         let measured = format!("the seeds of {name} are unknown ({why})");
-        found.push(Objection::new("seed", ObjectionKind::Unknown, measured, REQUIREMENT).allow("unknown-seeds"));
+        found.push(Rule::Seeds.unknown(measured).limit(REQUIREMENT));
     }
     found
 }

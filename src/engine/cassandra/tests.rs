@@ -4,8 +4,11 @@ use crate::engine::tests::{
     shown_states, without_pod,
 };
 use crate::engine::{ProbeAnswers, recognise};
-use crate::model::{Answer, Code, ContainerSpec, Known, Pod, ProbeOutput, Role, Severity, Topology, Workload};
-use crate::plan::{Check, EngineCheck, Measure, Verdict};
+use crate::model::{
+    Answer, Code, ContainerSpec, Known, Measure, Objection, ObjectionKind, Pod, ProbeOutput, Role, Severity, Topology,
+    Verdict, Workload,
+};
+use crate::plan::{Check, EngineCheck};
 
 /// The pods of the recorded ring, with addresses 127.0.0.21 to 127.0.0.23.
 fn pods() -> [Pod; 3] {
@@ -183,7 +186,7 @@ fn different_schema_versions_are_found() {
     let from = "Schema versions:\n";
     let to = "Schema versions:\n\t\t0b7fdbca-a5ff-3275-84c6-11080bb0f6de: [127.0.0.22]\n\n";
     let topology = read(&ENGINE, &pods(), &replace_in_recording("healthy", "ca-1", from, to));
-    assert_eq!(blockers_of(&topology, "ca-1"), ["schema: the nodes have 2 schema versions"]);
+    assert_eq!(blockers_of(&topology, "ca-1"), ["health: the nodes have 2 schema versions"]);
     let message = "the nodes of statefulset/db have 2 schema versions";
     assert_eq!(findings_of(&topology), [(Severity::Warning, Code::SchemaDisagreement, message)]);
     // Unreachable nodes do not count as another version.
@@ -209,7 +212,7 @@ fn a_pod_is_matched_by_host_id_before_its_address() {
     let status: Vec<_> = outputs.into_iter().filter(|output| output.id == "cassandra-status").collect();
     let topology = read(&ENGINE, &pods(), &status);
     assert_eq!((shown_states(&topology), roles(&topology)[1]), (vec![Some("UN"); 3], Some(Role::Peer)));
-    assert_eq!(blockers_of(&topology, "ca-1"), ["schema? schema and replication are unknown (not queried)"]);
+    assert_eq!(blockers_of(&topology, "ca-1"), ["health? schema and replication are unknown (not queried)"]);
     let topology = read(&ENGINE, &elsewhere, &status);
     assert_eq!(topology.members[0].role, Known::unknown("its host ID is unknown"));
 }
@@ -334,7 +337,7 @@ fn the_only_seed_of_the_remaining_nodes_is_not_removed() {
     let rule = "(a starting node must reach a seed)";
     let seeds = |text: &str| -> Vec<String> {
         let messages = removal_objections(text, &both).into_iter();
-        messages.filter_map(|line| line.strip_prefix("seed: ").map(str::to_owned)).collect()
+        messages.filter_map(|line| line.strip_prefix("settings: ").map(str::to_owned)).collect()
     };
     for only in ["seeds \"ca-3.ca\"\n", "seeds \"127.0.0.23:7000, ca-3.ca.shop.svc\"\n"] {
         assert_eq!(seeds(only), [format!("ca-1 and ca-2 list ca-3 as the only seed {rule}")]);
@@ -351,7 +354,7 @@ fn the_only_seed_of_the_remaining_nodes_is_not_removed() {
 fn replication_factors_are_compared_with_the_number_of_remaining_nodes() {
     let factors = |remaining: &[&str]| -> Vec<String> {
         let messages = removal_objections("seeds ca-1\n", remaining).into_iter();
-        messages.filter(|line| line.starts_with("replicationFactor")).collect()
+        messages.filter(|line| line.starts_with("minReplicas")).collect()
     };
     let (two, one) = (factors(&["ca-1", "ca-2"]), factors(&["ca-1"]));
     assert!(two.iter().all(|line| line.contains("2 nodes would remain")), "{two:?}");
@@ -367,8 +370,12 @@ fn the_streaming_progress_of_a_leaving_node_is_measured() {
     let probe_answers = ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology };
     let id = topology.members[2].name.as_deref().unwrap();
     let left = EngineCheck::new("removed", &[("pod", "ca-3"), ("id", id)], "");
-    let Verdict::NotYet { why, measure: Some(Measure { remaining: left, total: Some(whole) }) } =
-        ENGINE.judge(&left, &probe_answers)
+    let Verdict::Fails(Objection {
+        kind: ObjectionKind::Transient,
+        measured: why,
+        measure: Some(Measure { remaining: left, total: Some(whole) }),
+        ..
+    }) = ENGINE.judge(&left, &probe_answers)
     else {
         panic!("nothing measured");
     };
@@ -398,8 +405,8 @@ fn a_cleanup_that_starts_during_the_decommission_stops_the_run() {
     let outputs: Vec<_> = ["ca-1", "ca-2", "ca-3"].iter().flat_map(|pod| answers("healthy", pod)).collect();
     let planned = removal(&ENGINE, &pods(), &outputs, "ca-3", &["ca-1", "ca-2"]);
     let [Check::Engine(removed)] = planned.before[0].ensures.as_slice() else { panic!("no check") };
-    assert!(matches!(judge(&ENGINE, &pods(), &outputs, removed), Verdict::NotYet { .. }));
+    assert!(judge(&ENGINE, &pods(), &outputs, removed).is(ObjectionKind::Transient));
     let cleaning =
         [replace_in_recording("compacting", "ca-1", "Major compaction", "Cleanup         "), outputs].concat();
-    assert!(matches!(judge(&ENGINE, &pods(), &cleaning, removed), Verdict::Broken { .. }));
+    assert!(judge(&ENGINE, &pods(), &cleaning, removed).is(ObjectionKind::Permanent));
 }

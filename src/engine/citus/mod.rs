@@ -20,7 +20,7 @@ use super::answer::{one_line, stdout_of};
 use super::fingerprint::{Fingerprint, Recognition};
 use super::script::probe_argv;
 use super::{Engine, Promoter, RemovalMethod, postgres};
-use crate::model::{ContainerName, Known, MemberBlocker, Pod, Probe, ProbeOutput, Role, Topology, Workload};
+use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput, Role, Rule, Topology, Workload};
 use crate::phrase::{count, few};
 
 /// Identifies the output of the query.
@@ -198,17 +198,17 @@ fn accept_group_primaries(topology: &mut Topology, list: &[Result<NodeList, Stri
         // The groups are separate PostgreSQL clusters: their identifiers and timelines differ.
         (member.system_id, member.timeline) = (None, None);
         let unknown = local.other_databases().map(Known::Unknown);
-        objections.extend(unknown.map(|why| MemberBlocker { pod: member.pod.clone(), code: "lastCopy", why }));
+        objections.extend(unknown.map(|why| Rule::LastCopy.for_now(why).about(member.pod.clone())));
         if list.iter().flatten().all(|other| other.nodes.is_empty()) {
             let why = Known::unknown("no node has the metadata, so its shards are unknown");
-            objections.push(MemberBlocker { pod: member.pod.clone(), code: "lastCopy", why });
+            objections.push(Rule::LastCopy.for_now(why).about(member.pod.clone()));
         }
         let why = match local.shards() {
             _ if local.is_coordinator() => "the coordinator: clients connect to it".to_owned(),
             0 => continue,
             some => format!("{} {} only here", count(some, "shard"), if some == 1 { "exists" } else { "exist" }),
         };
-        objections.push(MemberBlocker { pod: member.pod.clone(), code: "lastCopy", why: Known::Value(why) });
+        objections.push(Rule::LastCopy.transient(why).about(member.pod.clone()));
     }
     topology.objections.extend(objections);
 }

@@ -3,8 +3,8 @@
 use super::NodeList;
 use super::operations::{UPDATE_COORDINATOR, UPDATE_WORKER};
 use crate::engine::{OldPrimary, ProbeAnswers, Promotion, PromotionRequest, postgres};
-use crate::model::is_at;
-use crate::plan::{Check, EngineCheck, Objection, ObjectionKind, Step, Timeout, Undo};
+use crate::model::{Rule, is_at};
+use crate::plan::{Check, EngineCheck, Step, Timeout, Undo};
 
 /// Timeout for a change of `pg_dist_node`, which waits for locks.
 const METADATA_TIMEOUT: Timeout = Timeout::seconds(180);
@@ -21,7 +21,7 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
         Err(why) => {
             let measured = format!("entry of {} in pg_dist_node is unknown ({why})", request.candidate.pod.name);
             let rule = "the coordinator must find the new primary in pg_dist_node";
-            promotion.objections.push(Objection::new("listed", ObjectionKind::Unknown, measured, rule));
+            promotion.objections.push(Rule::StillMember.unknown(measured).limit(rule));
         }
     }
     promotion

@@ -5,10 +5,8 @@ use super::{CitusNode, NodeList};
 use crate::engine::operation::Definition;
 use crate::engine::removal::{last_pod, none_remaining};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest, postgres};
-use crate::model::{ContainerName, Known, Pod, Role};
-use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict,
-};
+use crate::model::{ContainerName, Known, Pod, Role, Rule, Verdict};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo};
 
 /// Timeout for moving all shards: large ones take hours.
 const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
@@ -23,7 +21,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let refused = |objection| Removal { objections: vec![objection], ..Removal::default() };
     let unknown = |why: &str| {
         let measured = format!("it is unknown whether {name} is in pg_dist_node ({why})");
-        refused(Objection::new("listed", ObjectionKind::Unknown, measured, rule))
+        refused(Rule::StillMember.unknown(measured).limit(rule))
     };
     let Some(pod) = answers.pods.iter().find(|pod| pod.meta.name == name) else { return unknown("pod not found") };
     let local = match NodeList::read(answers.outputs, pod) {
@@ -33,17 +31,12 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let is_replica = answers.topology.member(&request.name).is_some_and(|one| one.role == Known::Value(Role::Replica));
     if local.is_coordinator() && !is_replica {
         let measured = format!("{name} is the coordinator");
-        return refused(Objection::new(
-            "coordinator",
-            ObjectionKind::Permanent,
-            measured,
-            "clients connect to the coordinator",
-        ));
+        return refused(Rule::PrimaryKept.permanent(measured).limit("clients connect to the coordinator"));
     }
-    let other_databases = local.other_databases().filter(|_| !is_replica).map(|why| {
-        Objection::new("databases", ObjectionKind::Unknown, why, "only the shards of one database are moved")
-            .allow("no-drain")
-    });
+    let other_databases = local
+        .other_databases()
+        .filter(|_| !is_replica)
+        .map(|why| Rule::NoDrain.unknown(why).limit("only the shards of one database are moved"));
     // A primary can be listed under the name of a Service. A standby is listed only if queries may read from it.
     let group = (!is_replica && !local.nodes.is_empty()).then_some(local.group);
     let cluster = match answers
@@ -61,8 +54,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     };
     if is_replica {
         let remove = crate::phrase::command("SELECT citus_remove_node('{}', {})", &[&node.nodename, &node.nodeport]);
-        let objection =
-            Objection::new("listed", ObjectionKind::Permanent, format!("{name} is in pg_dist_node, for reads"), rule);
+        let objection = Rule::StillMember.permanent(format!("{name} is in pg_dist_node, for reads")).limit(rule);
         return refused(objection.hint(format!("run `{remove}` on the coordinator")));
     }
     let is_removed =
@@ -72,7 +64,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let objection = (!has_target).then(|| {
         let measured = format!("no other worker is allowed to have the shards of {name}");
         let hint = "run `SELECT citus_set_node_property(HOST, PORT, 'shouldhaveshards', true)` on the coordinator for another worker";
-        Objection::new("lastCopy", ObjectionKind::Permanent, measured, "the shards must move to another worker").hint(hint)
+        Rule::CopyKept.permanent(measured).limit("the shards must move to another worker").hint(hint)
     });
     let objections = objection.into_iter().chain(last_pod(request)).chain(other_databases).collect();
     let Some((pod_ref, container)) = request.any_remaining_pod() else {

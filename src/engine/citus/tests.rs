@@ -70,7 +70,7 @@ fn a_worker_is_drained_and_removed_from_the_metadata_before_its_pod_is_deleted()
 fn the_coordinator_and_the_last_worker_allowed_to_have_shards_are_not_removed() {
     let mut outputs = answers("healthy");
     outputs[5] = probe_stdout("worker-3", ID, &recorded("citus/13.0.5/healthy.json"));
-    assert_eq!(removal_refusals(&ENGINE, &pods(), &outputs, "worker-3"), ["coordinator: worker-3 is the coordinator"]);
+    assert_eq!(removal_refusals(&ENGINE, &pods(), &outputs, "worker-3"), ["primaryKept: worker-3 is the coordinator"]);
     let alone = replace_in_outputs(&answers("healthy"), "\"shouldhaveshards\": true", "\"shouldhaveshards\": false");
     assert_eq!(
         removal_refusals(&ENGINE, &pods(), &alone, "worker-3"),
@@ -81,7 +81,7 @@ fn the_coordinator_and_the_last_worker_allowed_to_have_shards_are_not_removed() 
     let objections = removal_refusals(&ENGINE, &pods(), &unresponsive, "worker-3");
     assert_eq!(
         objections,
-        ["listed: it is unknown whether worker-3 is in pg_dist_node (worker-2 lists no other nodes)"]
+        ["stillMember: it is unknown whether worker-3 is in pg_dist_node (worker-2 lists no other nodes)"]
     );
 }
 
@@ -126,9 +126,9 @@ fn errors_on_the_coordinator_are_raised_here() {
 #[test]
 fn a_worker_is_not_removed_without_a_drain_of_all_its_shards() {
     let codes = |outputs: &[ProbeOutput], remaining: &[&str]| -> Vec<&str> {
-        removal(&ENGINE, &pods(), outputs, "worker-3", remaining).objections.iter().map(|one| one.code).collect()
+        removal(&ENGINE, &pods(), outputs, "worker-3", remaining).objections.iter().map(|one| one.rule.code()).collect()
     };
-    assert!(codes(&answers("healthy"), &[]).contains(&"lastPod"));
+    assert!(codes(&answers("healthy"), &[]).contains(&"primaryKept"));
     let other_database = replace_in_outputs(&answers("healthy"), "\"shards\"", "\"databases\": [\"crm\"], \"shards\"");
     assert_eq!(codes(&other_database, &["worker-1", "worker-2"]), ["databases"]);
 }

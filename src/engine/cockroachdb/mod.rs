@@ -14,11 +14,11 @@ use std::collections::BTreeMap;
 use super::addition::restarting_non_members;
 use super::answer::one_line;
 use super::fingerprint::Fingerprint;
-use super::peers::{self, Peer, PeerObjection};
+use super::peers::{self, Peer};
 use super::script::single_probe;
 use super::sections::Sections;
 use super::{Engine, RemovalMethod, Resync};
-use crate::model::{Known, Part, PartCopy, Pod, ProbeOutput, Topology, Workload};
+use crate::model::{Known, Objection, Part, PartCopy, Pod, ProbeOutput, Rule, Topology, Workload};
 use crate::phrase::{count, few};
 
 /// Name of the engine and ID of the probe.
@@ -167,19 +167,19 @@ fn voters(nodes: &[ListedNode<'_>], pods: &[&Pod]) -> Part {
 }
 
 /// Objections against stopping a node: every range needs a majority of its replicas, so no range may lack a replica already.
-fn objections(own: &ListedNode<'_>, nodes: &[ListedNode<'_>]) -> Vec<PeerObjection> {
+fn objections(own: &ListedNode<'_>, nodes: &[ListedNode<'_>]) -> Vec<Objection> {
     let mut found = Vec::new();
     let active = || nodes.iter().filter(|node| node.membership() == Some("active"));
     let down: Vec<String> = active().filter(|node| !node.is_live()).map(ListedNode::name).collect();
     if !down.is_empty() && own.is_live() {
-        found.push(("memberDown", Known::Value(format!("{} not live", few(&down)))));
+        found.push(Rule::MemberDown.transient(format!("{} not live", few(&down))));
     }
     for (column, state) in [("ranges_unavailable", "unavailable"), ("ranges_underreplicated", "under-replicated")] {
         let live = active().filter(|node| node.is_live());
         match live.map(|node| node.number(column)).sum::<Option<usize>>() {
             Some(0) => {}
-            Some(some) => found.push(("ranges", Known::Value(format!("{} {state}", count(some, "range"))))),
-            None => found.push(("ranges", Known::unknown(format!("it is unknown whether ranges are {state}")))),
+            Some(some) => found.push(Rule::CopyKept.transient(format!("{} {state}", count(some, "range")))),
+            None => found.push(Rule::CopyKept.unknown(format!("it is unknown whether ranges are {state}"))),
         }
     }
     found

@@ -10,11 +10,9 @@ use crate::engine::operation::{Definition, operations};
 use crate::engine::removal::{current_objections, none_remaining};
 use crate::engine::script::change_argv;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{ContainerName, Known, Pod};
+use crate::model::{ContainerName, Known, Objection, Pod, Rule, Verdict};
 use crate::phrase::count;
-use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict,
-};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo};
 
 /// Moving the ranges of a large node takes hours.
 const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
@@ -35,7 +33,7 @@ const STALE_VOLUME_REASON: &str = "a decommissioned node can never rejoin the cl
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let unknown = |why: &str| request.refuse_unknown("cluster", why, "the cluster state must be known");
+    let unknown = |why: &str| request.refuse_unknown(why, "the cluster state must be known");
     let Some(pod) = answers.pods.iter().find(|pod| pod.meta.name == request.name.0) else {
         return unknown("pod not found");
     };
@@ -75,15 +73,10 @@ fn objections(
 ) -> Vec<Objection> {
     let requirement = "the cluster must be healthy before a node is removed";
     let mut found: Vec<Objection> =
-        current_objections(answers, request, requirement, |one| one.code != "quorum").collect();
+        current_objections(answers, request, requirement, |one| one.rule != Rule::Quorum).collect();
     if !node.is_live() {
         let hint = "`cockroach node decommission ID` restores its ranges from the remaining replicas";
-        let dead = Objection::new(
-            "notLive",
-            ObjectionKind::Permanent,
-            format!("{} is not running", request.name),
-            requirement,
-        );
+        let dead = Rule::NotReady.permanent(format!("{} is not running", request.name)).limit(requirement);
         found.push(dead.hint(hint));
     }
     let is_being_removed =
@@ -92,25 +85,17 @@ fn objections(
     let remaining = nodes.iter().filter(active).filter(|node| !is_being_removed(node)).count();
     if remaining < MIN_REPLICAS {
         let rule = format!("every range needs {MIN_REPLICAS} replicas, each on its own node");
-        found.push(Objection::new(
-            "copies",
-            ObjectionKind::Permanent,
-            format!("{} would remain", count(remaining, "node")),
-            rule,
-        ));
+        found.push(Rule::CopyKept.permanent(format!("{} would remain", count(remaining, "node"))).limit(rule));
     }
     let own = node.get("id");
     let others = nodes.iter().filter(|one| one.membership() == Some("decommissioning") && one.get("id") != own).count();
     if others > 0 {
         let measured = format!("{} already being decommissioned", count(others, "other node"));
         found.push(
-            Objection::new(
-                "removalInProgress",
-                ObjectionKind::Permanent,
-                measured,
-                "only one node can be removed at a time",
-            )
-            .hint("`cockroach node status --decommission` lists them; `cockroach node recommission ID` cancels it"),
+            Rule::MembersChanging
+                .permanent(measured)
+                .limit("only one node can be removed at a time")
+                .hint("`cockroach node status --decommission` lists them; `cockroach node recommission ID` cancels it"),
         );
     }
     found

@@ -72,7 +72,7 @@ fn with_one_node_down_no_other_is_safe_to_stop() {
         assert!(messages[0].starts_with("memberDown: node 3 (ledger-crdb-2"), "{messages:?}");
         assert_eq!(
             messages[1..],
-            ["ranges: 122 ranges under-replicated", "quorum: 1 of 3 nodes would remain; a quorum needs 2"]
+            ["copyKept: 122 ranges under-replicated", "quorum: 1 of 3 nodes would remain; a quorum needs 2"]
         );
     }
 }
@@ -109,12 +109,12 @@ fn ranges_move_before_the_pod_is_deleted_and_the_decommission_completes_after() 
 #[test]
 fn a_removal_needs_three_remaining_nodes_and_no_other_decommission() {
     let refusals = removal_refusals(&ENGINE, &pods(), &outputs_of("node-status-all-csv-healthy"), "ledger-crdb-2");
-    assert_eq!(refusals, ["copies: 2 nodes would remain"]);
+    assert_eq!(refusals, ["copyKept: 2 nodes would remain"]);
     let (pods, outputs) = four_nodes("node-status-all-csv-during-decommission");
     let refusals = removal_refusals(&ENGINE, &pods, &outputs, "ledger-crdb-3");
     assert_eq!(
         refusals,
-        ["copies: 2 nodes would remain", "removalInProgress: 1 other node already being decommissioned"]
+        ["copyKept: 2 nodes would remain", "membersChanging: 1 other node already being decommissioned"]
     );
     // A decommissioned node needs no steps.
     let outputs = four_nodes("node-status-all-csv-after-decommission").1;

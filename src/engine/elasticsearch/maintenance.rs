@@ -13,8 +13,8 @@ use super::removal::{DRAIN_TIMEOUT, ENABLE, check_allocation_enabled, unknown};
 use super::topology::{ClusterView, ProbedPod};
 use crate::engine::removal::holds_if;
 use crate::engine::{Maintenance, ProbeAnswers, RemovalRequest};
-use crate::model::{Known, PodName};
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Objection, ObjectionKind, Step, Undo, Verdict, When};
+use crate::model::{Known, Objection, PodName, Rule, Verdict};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Step, Undo, When};
 
 /// Value of [`ENABLE`] while a node is down.
 const ALLOCATION_DURING_RESTART: &str = "primaries";
@@ -66,8 +66,7 @@ fn check_transient_override(settings: &Settings) -> Option<Objection> {
     settings.transient.contains_key(ENABLE).then(|| {
         let measured = format!("{ENABLE} is set as a transient setting");
         let rule = "a transient setting overrides the one that is set while the node is down";
-        Objection::new("allocation", ObjectionKind::Permanent, measured, rule)
-            .hint("remove the transient setting first")
+        Rule::Allocation.permanent(measured).limit(rule).hint("remove the transient setting first")
     })
 }
 

@@ -1,36 +1,38 @@
 //! Reasons not to stop a node: only copies of shards, votes, cluster health.
 
 use super::topology::{ClusterView, ProbedPod, responding_nodes};
-use crate::model::{Known, MemberBlocker, Part, PartCopy};
+use crate::model::{Known, Objection, Part, PartCopy, Rule};
 use crate::phrase::count;
 
 /// Collects the objections against stopping one node.
 struct Blockers<'s> {
     probed: &'s ProbedPod<'s>,
-    found: Vec<MemberBlocker>,
+    found: Vec<Objection>,
 }
 
 impl Blockers<'_> {
-    fn add(&mut self, code: &'static str, why: String) {
-        self.found.push(MemberBlocker { pod: self.probed.pod.name(), code, why: Known::Value(why) });
+    fn add(&mut self, code: Rule, why: String) {
+        self.found.push(code.transient(why).about(self.probed.pod.name()));
     }
 
-    fn unknown(&mut self, code: &'static str, what: &str, why: &str) {
+    fn unknown(&mut self, code: Rule, what: &str, why: &str) {
         let why = Known::unknown(format!("{what} unknown ({why})"));
-        self.found.push(MemberBlocker { pod: self.probed.pod.name(), code, why });
+        self.found.push(code.for_now(why).about(self.probed.pod.name()));
     }
 }
 
 /// Returns the objections against stopping the node of a pod while all others stay as they are.
-pub(super) fn collect(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>], view: &ClusterView) -> Vec<MemberBlocker> {
+pub(super) fn collect(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>], view: &ClusterView) -> Vec<Objection> {
     // The role of a node without a response is unknown, which is an objection already.
     if probed.node.is_err() {
         return Vec::new();
     }
     let mut blockers = Blockers { probed, found: Vec::new() };
     if probed.has_no_master() {
-        blockers
-            .add("noMaster", "it has no elected master: its data may differ from that of the other nodes".to_owned());
+        blockers.add(
+            Rule::NoPrimary,
+            "it has no elected master: its data may differ from that of the other nodes".to_owned(),
+        );
         return blockers.found;
     }
     check_masters(probed_pods, &mut blockers);
@@ -45,14 +47,14 @@ fn check_masters(probed_pods: &[ProbedPod<'_>], blockers: &mut Blockers<'_>) {
     known.sort_unstable();
     known.dedup();
     if known.len() > 1 {
-        blockers.add("masters", format!("the nodes report {} different elected masters", known.len()));
+        blockers.add(Rule::TwoPrimaries, format!("the nodes report {} different elected masters", known.len()));
     }
 }
 
 fn check_health(view: &ClusterView, blockers: &mut Blockers<'_>) {
     let health = match &view.health {
         Known::Value(health) => health,
-        Known::Unknown(why) => return blockers.unknown("health", "cluster health is", why),
+        Known::Unknown(why) => return blockers.unknown(Rule::Health, "cluster health is", why),
     };
     let shards = |number: u64| count(number, "shard");
     if health.status != "green" {
@@ -60,13 +62,13 @@ fn check_health(view: &ClusterView, blockers: &mut Blockers<'_>) {
             0 => String::new(),
             some => format!(": {} unassigned", shards(some)),
         };
-        blockers.add("health", format!("cluster health is {}{unassigned}", health.status));
+        blockers.add(Rule::Health, format!("cluster health is {}{unassigned}", health.status));
     }
     if health.relocating_shards > 0 {
-        blockers.add("relocating", format!("{} relocating to other nodes", shards_are(health.relocating_shards)));
+        blockers.add(Rule::DataMoving, format!("{} relocating to other nodes", shards_are(health.relocating_shards)));
     }
     if health.initializing_shards > 0 {
-        blockers.add("relocating", format!("{} initializing", shards_are(health.initializing_shards)));
+        blockers.add(Rule::DataMoving, format!("{} initializing", shards_are(health.initializing_shards)));
     }
 }
 
@@ -76,12 +78,12 @@ fn shards_are(number: u64) -> String {
 
 fn check_parts_known(view: &ClusterView, blockers: &mut Blockers<'_>) {
     if let Some(why) = view.shards.why() {
-        blockers.unknown("lastCopy", "the location of the shards is", why);
+        blockers.unknown(Rule::LastCopy, "the location of the shards is", why);
     }
     if let Some(why) = view.coordination.why().or(view.nodes.why()) {
-        blockers.unknown("quorum", "the voting configuration is", why);
+        blockers.unknown(Rule::Quorum, "the voting configuration is", why);
     } else if view.row(blockers.probed.name()).is_none() {
-        blockers.unknown("quorum", "whether the node votes is", "the master does not list this node");
+        blockers.unknown(Rule::Quorum, "whether the node votes is", "the master does not list this node");
     }
 }
 

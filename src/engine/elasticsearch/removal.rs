@@ -7,12 +7,9 @@ use super::{maintenance, objections, watermark};
 use crate::engine::removal::{holds_if, last_pod};
 use crate::engine::shortage::quorum_at_risk;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{ContainerName, Known, PodName};
+use crate::model::{ContainerName, Known, Measure, Objection, PodName, Rule, Verdict};
 use crate::phrase::{count, few};
-use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, Measure, ObjectRef, Objection, ObjectionKind, Operation, Step, Timeout,
-    Undo, Verdict, When,
-};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Operation, Step, Timeout, Undo, When};
 
 /// Names of the nodes that are excluded from shard allocation.
 pub(super) const EXCLUDE: &str = "cluster.routing.allocation.exclude._name";
@@ -68,23 +65,22 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 }
 
 pub(super) fn unknown(measured: String) -> Objection {
-    Objection::new("cluster", ObjectionKind::Unknown, measured, "the cluster state must be known")
+    Rule::NotRead.unknown(measured).limit("the cluster state must be known")
 }
 
 /// Adopts the objections of `status`, without the two that the removal itself resolves: only copies and votes.
 fn current_objections(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>], view: &ClusterView) -> Vec<Objection> {
     let blockers = objections::collect(probed, probed_pods, view).into_iter();
-    let applies = |one: &crate::model::MemberBlocker| !matches!(one.code, "lastCopy" | "quorum");
+    let applies = |one: &Objection| !matches!(one.rule, Rule::LastCopy | Rule::Quorum);
     blockers
         .filter(applies)
-        .map(|one| match one.why {
-            Known::Value(why) => Objection::new(
-                one.code,
-                ObjectionKind::Transient,
-                why,
-                "the cluster must be green, with no shards relocating",
-            ),
-            Known::Unknown(why) => unknown(why),
+        .map(|one| {
+            let limit = if one.is_unknown() {
+                "unknown counts as unsafe"
+            } else {
+                "the cluster must be green, with no shards relocating"
+            };
+            crate::engine::removal::for_good(one).limit(limit)
         })
         .collect()
 }
@@ -94,7 +90,7 @@ fn check_all_available(view: &ClusterView) -> Option<Objection> {
     let lost = view.shards.value()?.unavailable();
     (!lost.is_empty()).then(|| {
         let (measured, rule) = (format!("no active copy of {}", few(&lost)), "the node may have the only copy");
-        Objection::new("lastCopy", ObjectionKind::Transient, measured, rule)
+        Rule::CopyKept.transient(measured).limit(rule)
     })
 }
 
@@ -115,19 +111,16 @@ fn too_few_nodes(removed: &[&str], view: &ClusterView) -> Vec<Objection> {
     let mut found: Vec<Objection> = over_replicated
         .iter()
         .map(|(index, copies)| {
-            Objection::new(
-                "copies",
-                ObjectionKind::Permanent,
-                format!("{} would remain", count(left, "data node")),
-                format!("index {index} needs {copies} data nodes, one for each copy of a shard"),
-            )
-            .hint(format!("lower index.number_of_replicas of {index} first"))
+            Rule::CopyKept
+                .permanent(format!("{} would remain", count(left, "data node")))
+                .limit(format!("index {index} needs {copies} data nodes, one for each copy of a shard"))
+                .hint(format!("lower index.number_of_replicas of {index} first"))
         })
         .collect();
     // A voting-only node (`v`) cannot be elected.
     if !rows.iter().filter(remains).any(|row| row.roles.contains('m') && !row.roles.contains('v')) {
         let rule = "at least one master-eligible node must remain";
-        found.push(Objection::new("master", ObjectionKind::Permanent, "no master-eligible node would remain", rule));
+        found.push(Rule::PrimaryKept.permanent("no master-eligible node would remain").limit(rule));
     }
     let removes_master = rows.iter().any(|row| removed.contains(&row.name.as_str()) && row.roles.contains('m'));
     found.extend(quorum_at_risk(masters, "master-eligible node").filter(|_| removes_master));
@@ -149,16 +142,15 @@ fn check_settings(node: &str, view: &ClusterView) -> Vec<Objection> {
     if settings.transient.contains_key(EXCLUDE) {
         let measured = format!("{EXCLUDE} is set as a transient setting");
         let rule = "a transient setting overrides the exclusion that a removal sets";
-        found.push(
-            Objection::new("exclusion", ObjectionKind::Permanent, measured, rule)
-                .hint("remove the transient setting first"),
-        );
+        found.push(Rule::Allocation.permanent(measured).limit(rule).hint("remove the transient setting first"));
     }
     let others = other_excluded_nodes(settings, node).len();
     if others > 0 {
         let measured = format!("{} already excluded from shard allocation", count(others, "other node"));
         found.push(
-            Objection::new("exclusion", ObjectionKind::Permanent, measured, "only one node can be removed at a time")
+            Rule::Allocation
+                .permanent(measured)
+                .limit("only one node can be removed at a time")
                 .hint(format!("clear {EXCLUDE} first")),
         );
     }
@@ -169,10 +161,7 @@ fn check_settings(node: &str, view: &ClusterView) -> Vec<Objection> {
 pub(super) fn check_allocation_enabled(settings: &Settings) -> Option<Objection> {
     let value = setting(settings, ENABLE).filter(|value| *value != "all")?;
     let measured = format!("{ENABLE} is {value}");
-    Some(
-        Objection::new("allocation", ObjectionKind::Permanent, measured, "shard allocation must be enabled")
-            .hint("set it to all first"),
-    )
+    Some(Rule::Allocation.permanent(measured).limit("shard allocation must be enabled").hint("set it to all first"))
 }
 
 pub(super) fn setting<'s>(settings: &'s Settings, key: &str) -> Option<&'s str> {

@@ -4,8 +4,8 @@ use crate::engine::tests::{
     shown_states, without_pod,
 };
 use crate::engine::{Maintenance, recognise};
-use crate::model::{Code, ContainerSpec, Known, Pod, ProbeOutput, Role, Severity, Topology, Workload};
-use crate::plan::{Check, Effect, EngineCheck, Step, Undo, Verdict};
+use crate::model::{Code, ContainerSpec, Known, Pod, ProbeOutput, Role, Severity, Topology, Verdict, Workload};
+use crate::plan::{Check, Effect, EngineCheck, Step, Undo};
 
 fn pods() -> [Pod; 3] {
     ["os-1", "os-2", "os-3"].map(pod)
@@ -33,7 +33,7 @@ fn a_node_that_is_down_is_not_removed_while_a_shard_has_no_active_copy() {
         let text = text("one-down", "os-1").replace(&format!(r#"{copy}"STARTED""#), &format!(r#"{copy}"{state}""#));
         let removal =
             removal(&ENGINE, &pods(), &[probe_stdout("os-1", "elasticsearch", &text)], "os-3", &["os-1", "os-2"]);
-        removal.objections.iter().any(|one| one.measured == "no active copy of idx[1]" && one.allow.is_none())
+        removal.objections.iter().any(|one| one.measured == "no active copy of idx[1]" && one.rule.allow().is_none())
     };
     assert!(is_refused("UNASSIGNED") && !is_refused("STARTED"));
 }
@@ -59,7 +59,7 @@ fn while_shards_relocate_no_node_is_safe_to_stop() {
     let topology = scene("draining", &["os-1", "os-3"]);
     assert_eq!(shares(&topology), [Some("4 shards"), Some("4 shards"), Some("4 shards, 2 relocating")]);
     for pod in ["os-1", "os-3"] {
-        assert_eq!(blockers_of(&topology, pod), ["relocating: 2 shards are relocating to other nodes"]);
+        assert_eq!(blockers_of(&topology, pod), ["dataMoving: 2 shards are relocating to other nodes"]);
     }
     let message =
         "statefulset/db excludes os-3 from shard allocation (transient cluster.routing.allocation.exclude._name)";
@@ -141,7 +141,7 @@ fn without_a_quorum_there_is_no_master() {
     assert_eq!(findings_of(&topology), [(Severity::Critical, Code::NoPrimary, message)]);
     assert_eq!(
         blockers_of(&topology, "os-1"),
-        ["noMaster: it has no elected master: its data may differ from that of the other nodes"]
+        ["noPrimary: it has no elected master: its data may differ from that of the other nodes"]
     );
 }
 
@@ -269,7 +269,7 @@ fn watermark_objections(changes: &[(&str, &str)], remaining: &[&str]) -> Vec<Str
     let outputs: Vec<_> =
         pods.iter().map(|pod| probe_stdout(&pod.meta.name, "elasticsearch", &change(&pod.meta.name))).collect();
     let messages = objection_texts(&removal(&ENGINE, &pods, &outputs, "os-2", remaining)).into_iter();
-    messages.filter_map(|line| line.strip_prefix("watermark: ").map(str::to_owned)).collect()
+    messages.filter_map(|line| line.strip_prefix("fit: ").map(str::to_owned)).collect()
 }
 
 #[test]

@@ -3,9 +3,8 @@
 use super::node::{Disk, Settings};
 use super::removal::{holds_data, setting};
 use super::topology::ClusterView;
-use crate::model::Known;
+use crate::model::{Known, Objection, Rule};
 use crate::phrase::{bytes, few};
-use crate::plan::{Objection, ObjectionKind};
 
 const ENABLED: &str = "cluster.routing.allocation.disk.threshold_enabled";
 const LOW: &str = "cluster.routing.allocation.disk.watermark.low";
@@ -17,7 +16,7 @@ pub(super) fn objection(node: &str, removed: &[&str], view: &ClusterView) -> Opt
         Ok(found) => found,
         Err(why) => {
             let rule = "the remaining nodes must have space below their high disk watermark";
-            Some(Objection::new("watermark", ObjectionKind::Unknown, why, rule).allow("free-space"))
+            Some(Rule::FreeSpace.unknown(why).limit(rule))
         }
     }
 }
@@ -49,9 +48,10 @@ fn judge(node: &str, removed: &[&str], view: &ClusterView) -> Result<Option<Obje
     Ok((total_available < to_move).then(|| {
         let measured = format!("{} of shards must move; free space: {}", bytes(to_move), few(&per_node));
         let rule = format!("the remaining nodes must have space below their disk watermarks ({description})");
-        Objection::new("watermark", ObjectionKind::Permanent, measured, rule)
+        Rule::FreeSpace
+            .permanent(measured)
+            .limit(rule)
             .hint("free disk space on the remaining nodes or expand their volumes first")
-            .allow("free-space")
     }))
 }
 

@@ -4,10 +4,10 @@ use super::client::{self, ADD_LEARNER, PROMOTE_LEARNER, REMOVE_LEARNER};
 use super::status::host;
 use super::topology::{ProbedPod, member_list};
 use crate::engine::operation::Definition;
-use crate::engine::{Addition, AdditionRequest, OldVolume, ProbeAnswers, SELF_JOIN};
-use crate::model::is_at;
+use crate::engine::{Addition, AdditionRequest, OldVolume, ProbeAnswers};
+use crate::model::{Objection, Rule, is_at};
 use crate::phrase::count;
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Objection, ObjectionKind, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Step, Timeout, Undo, When};
 
 /// After a membership change, etcd refuses another one for some seconds.
 const TIMEOUT: Timeout = Timeout::seconds(60);
@@ -30,12 +30,12 @@ pub(in crate::engine) fn addition(answers: &ProbeAnswers<'_>, request: &Addition
         example.as_ref().and_then(|(server, url)| Some((server, url.split_once("://")?)))
     else {
         let measured = format!("the peer URL of {name} is unknown: the member list has no URL with a pod name");
-        let objection = Objection::new("peerUrl", ObjectionKind::Unknown, measured, "a member is added by its URL");
-        return Addition::new(OldVolume::Unknown(objection.measured.clone())).refuse(objection.allow(SELF_JOIN));
+        let objection = Rule::Settings.unknown(measured).limit("a member is added by its URL");
+        return Addition::new(OldVolume::Unknown(objection.measured.clone())).refuse(objection.under(Rule::SelfJoin));
     };
     if has_started && !request.reuses_volume {
         let measured = format!("{name} is still in the member list, but would start with an empty volume");
-        let objection = Objection::new("stillMember", ObjectionKind::Permanent, measured, "a member must keep its log");
+        let objection = Rule::StillMember.permanent(measured).limit("a member must keep its log");
         return addition.refuse(objection.hint("keep its PVC, or remove it first (`etcdctl member remove ID`)"));
     }
     let size = members.len() + usize::from(listed.is_none()) + request.added_before as usize;
@@ -70,11 +70,11 @@ pub(in crate::engine) fn addition(answers: &ProbeAnswers<'_>, request: &Addition
 
 /// Refuses unless the pod template makes an empty member join a cluster that then has `size` members.
 fn check_joins(request: &AdditionRequest<'_>, size: usize) -> Option<Objection> {
-    let refuse = |measured: String, rule| Objection::new("newCluster", ObjectionKind::Permanent, measured, rule);
+    let refuse = |measured: String, rule| Rule::NewCluster.permanent(measured).limit(rule);
     let rule = "an empty member must join the existing cluster, not bootstrap a new one";
     if request.workload.template.containers.iter().any(|one| one.image.contains("bitnami")) {
         return Some(
-            refuse("Bitnami's image adds its member itself, which is untested".to_owned(), rule).allow(SELF_JOIN),
+            refuse("Bitnami's image adds its member itself, which is untested".to_owned(), rule).under(Rule::SelfJoin),
         );
     }
     let states = setting(request.launch_settings, "--initial-cluster-state", "ETCD_INITIAL_CLUSTER_STATE");
@@ -85,7 +85,7 @@ fn check_joins(request: &AdditionRequest<'_>, size: usize) -> Option<Objection> 
         let objection = refuse("the pod template does not set the initial cluster state to existing".to_owned(), rule)
             .hint(format!("set {name}=existing in the pod template first; that restarts the members, which pauses writes if there are fewer than 3"));
         // A script or a configuration file may set it.
-        return Some(if states == ["new"] { objection } else { objection.allow(SELF_JOIN) });
+        return Some(if states == ["new"] { objection } else { objection.under(Rule::SelfJoin) });
     }
     let [cluster] = setting(request.launch_settings, "--initial-cluster", "ETCD_INITIAL_CLUSTER")[..] else {
         return None;

@@ -7,8 +7,8 @@ use super::client;
 use super::topology::{ProbedPod, voting_group};
 use crate::engine::voting_group::{RaftRole, VotingGroup, VotingMember};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{Pod, is_at};
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo, Verdict, When};
+use crate::model::{Pod, Verdict, is_at};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo, When};
 
 /// After a membership change, etcd refuses to remove another member for some seconds.
 const TIMEOUT: Timeout = Timeout::seconds(60);

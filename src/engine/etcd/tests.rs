@@ -4,8 +4,8 @@ use crate::engine::tests::{
     shown_states, without_pod,
 };
 use crate::engine::{ProbeAnswers, recognise};
-use crate::model::{Answer, Code, ContainerSpec, Known, Pod, ProbeOutput, Role, Severity, Topology, Workload};
-use crate::plan::{Check, Effect, EngineCheck, Step, Undo, Verdict};
+use crate::model::{Answer, Code, ContainerSpec, Known, Pod, ProbeOutput, Role, Severity, Topology, Verdict, Workload};
+use crate::plan::{Check, Effect, EngineCheck, Step, Undo};
 
 const THREE: [&str; 3] = ["etcd-0", "etcd-1", "etcd-2"];
 

@@ -12,12 +12,9 @@ use crate::engine::removal::{holds_if, none_remaining, one_per_run};
 use crate::engine::script::change_argv;
 use crate::engine::shortage::check_remaining_voters;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{ContainerName, Known, Part};
+use crate::model::{ContainerName, Known, Objection, Part, Rule, Verdict};
 use crate::phrase::{bytes, count, few};
-use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Operation, Process, Step, Timeout,
-    Undo, Verdict, When,
-};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Operation, Process, Step, Timeout, Undo, When};
 
 /// Moving large partitions takes hours.
 const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
@@ -46,7 +43,7 @@ operations! {
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     let removal = plan(&ProbedPod::all(answers.pods, answers.outputs), request).unwrap_or_else(|why| {
         let rule = "the cluster state must be known";
-        Removal { objections: vec![Objection::new("cluster", ObjectionKind::Unknown, why, rule)], ..Removal::default() }
+        Removal { objections: vec![Rule::NotRead.unknown(why).limit(rule)], ..Removal::default() }
     });
     Removal { supports_throttle: true, ..removal }
 }
@@ -64,7 +61,7 @@ fn plan(probed_pods: &[ProbedPod<'_>], request: &RemovalRequest<'_>) -> Result<R
     }
     if own.partitions.is_some() && remaining().next().is_some() && remaining().all(|one| one.partitions().is_none()) {
         let rule = "controllers store no partitions, and serve no clients";
-        let last = Objection::new("lastBroker", ObjectionKind::Permanent, "no broker would remain", rule);
+        let last = Rule::PrimaryKept.permanent("no broker would remain").limit(rule);
         return Ok(Removal { objections: vec![last], ..Removal::default() });
     }
     // Only a broker can reassign partitions.
@@ -136,7 +133,9 @@ fn fewer_racks(moved: &[(&Partition<'_>, Vec<u32>)], racks: &Racks<'_>) -> Optio
     let names: Vec<String> = narrowed.map(|(partition, _)| partition.name()).collect();
     (!names.is_empty()).then(|| {
         let measured = format!("{} would have replicas in fewer racks (broker.rack)", few(&names));
-        Objection::new("racks", ObjectionKind::Permanent, measured, "a partition must keep its number of racks")
+        Rule::Settings
+            .permanent(measured)
+            .limit("a partition must keep its number of racks")
             .hint("to accept this, move these partitions first with `kafka-reassign-partitions`")
     })
 }
@@ -147,7 +146,7 @@ fn under_replicated(partitions: &[Partition<'_>], is_up: &impl Fn(u32) -> bool) 
     let found: Vec<String> = partitions.iter().filter(is_unhealthy).map(Partition::name).collect();
     (!found.is_empty()).then(|| {
         let measured = format!("{} under-replicated or being reassigned", few(&found));
-        Objection::new("inSync", ObjectionKind::Transient, measured, "all replicas of every partition must be in sync")
+        Rule::MinReplicas.transient(measured).limit("all replicas of every partition must be in sync")
     })
 }
 
@@ -161,25 +160,26 @@ fn already_throttled(partitions: &[Partition<'_>]) -> Option<Objection> {
     let topics = throttled_topics(partitions);
     (!topics.is_empty()).then(|| {
         let measured = format!("the replication of {} is already throttled", few(&topics));
-        Objection::new("throttle", ObjectionKind::Permanent, measured, "an existing throttle is not overwritten")
+        Rule::Unsupported
+            .permanent(measured)
+            .limit("an existing throttle is not overwritten")
             .hint("remove it with `kafka-reassign-partitions --verify`, or omit --throttle")
     })
 }
 
 fn too_few_brokers(unmovable: &[String], left: usize) -> Objection {
     let rule = "each replica of a partition needs its own broker";
-    Objection::new(
-        "copies",
-        ObjectionKind::Permanent,
-        format!("{} already on all {} that would remain", few(unmovable), count(left, "broker")),
-        rule,
-    )
-    .hint("reduce the number of replicas first: `kafka-reassign-partitions` with a shorter replica list")
+    Rule::CopyKept
+        .permanent(format!("{} already on all {} that would remain", few(unmovable), count(left, "broker")))
+        .limit(rule)
+        .hint("reduce the number of replicas first: `kafka-reassign-partitions` with a shorter replica list")
 }
 
 fn too_many_partitions(number: usize) -> Objection {
     let rule = "the reassignment must fit into one command";
-    Objection::new("partitions", ObjectionKind::Permanent, format!("{} to move", count(number, "partition")), rule)
+    Rule::Health
+        .permanent(format!("{} to move", count(number, "partition")))
+        .limit(rule)
         .hint("move most of them first with `kafka-reassign-partitions`")
 }
 
@@ -188,13 +188,13 @@ fn controller_objections(own: &Voter<'_>, voters: &Part, request: &RemovalReques
     if own.is_static() {
         let rule = "removing a controller needs a dynamic quorum (kraft.version 1)";
         let measured = "the controller quorum is static (controller.quorum.voters)";
-        let fixed = Objection::new("voters", ObjectionKind::Permanent, measured, rule);
+        let fixed = Rule::QuorumKept.permanent(measured).limit(rule);
         return vec![fixed.hint("remove it from controller.quorum.voters on every server and restart them")];
     }
     let remaining = voters.without(|pod| request.removes(pod)).copies.len();
     if remaining == 0 {
         let rule = "only controllers can change the cluster metadata";
-        return vec![Objection::new("lastController", ObjectionKind::Permanent, "no controller would remain", rule)];
+        return vec![Rule::PrimaryKept.permanent("no controller would remain").limit(rule)];
     }
     check_remaining_voters(voters, request)
 }

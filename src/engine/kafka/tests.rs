@@ -3,8 +3,8 @@ use crate::engine::tests::{
     blockers_of, findings_of, judge, objection_texts, pod, probe_stdout, read, removal, removal_refusals,
     replace_in_outputs, role_names, scene,
 };
-use crate::model::{Code, Pod, ProbeOutput, Severity};
-use crate::plan::{Effect, EngineCheck, Undo, Verdict, When};
+use crate::model::{Code, Objection, Pod, ProbeOutput, Rule, Severity, Verdict};
+use crate::plan::{Effect, EngineCheck, Undo, When};
 
 fn pods() -> Vec<Pod> {
     (0..3).map(|ordinal| pod(&format!("kafka-{ordinal}"))).collect()
@@ -86,8 +86,8 @@ fn a_removal_needs_brokers_for_all_replicas_and_a_dynamic_quorum() {
     assert_eq!(
         removal_refusals(&ENGINE, &pods(), &answers("topics-healthy", "voters-healthy", 3), "kafka-2"),
         [
-            "copies: o[0], o[1] and o[2] already on all 2 brokers that would remain",
-            "voters: the controller quorum is static (controller.quorum.voters)",
+            "copyKept: o[0], o[1] and o[2] already on all 2 brokers that would remain",
+            "quorumKept: the controller quorum is static (controller.quorum.voters)",
         ]
     );
     let outputs = replace_in_outputs(&dynamic_quorum(), "Isr: 2,3", "Isr: 2");
@@ -132,7 +132,7 @@ fn removal_checks_are_judged_by_the_output_of_the_other_brokers() {
         &EngineCheck::new(code, &[("pod", "kafka-2"), ("id", "3")], ""),
     ) {
         Verdict::Holds => String::new(),
-        Verdict::NotYet { why, .. } | Verdict::Unknown { why } | Verdict::Broken { why } => why,
+        Verdict::Fails(Objection { measured: why, .. }) => why,
     };
     assert_eq!(evaluate("empty", &dynamic_quorum()), "3 partitions still on kafka-2");
     assert_eq!(evaluate("in-sync", &dynamic_quorum()), "");
@@ -228,7 +228,7 @@ fn replicas_stay_in_different_racks() {
     let [a, b] = ["# rack\na\n", "# rack\nb\n"];
     assert_eq!(reassignment([""; 4]), (vec![], "[0,1]".to_owned()));
     assert_eq!(reassignment([a, a, b, b]), (vec![], "[0,2]".to_owned()));
-    assert!(reassignment([a, a, a, b]).0[0].starts_with("racks: t[0] would have replicas in fewer racks"));
+    assert!(reassignment([a, a, a, b]).0[0].starts_with("settings: t[0] would have replicas in fewer racks"));
 }
 
 #[test]
@@ -258,7 +258,7 @@ fn the_last_broker_and_the_last_controller_are_not_removed() {
 fn pods_with_the_same_id_are_unknown() {
     let outputs = replace_in_outputs(&dynamic_quorum(), "# id\n3", "# id\n2");
     assert_eq!(role_names(&read(&ENGINE, &pods(), &outputs)), ["peer", "?", "?"]);
-    let refusal = "cluster: the broker ID of kafka-2 is unknown (several pods report broker ID 2)";
+    let refusal = "notRead: the broker ID of kafka-2 is unknown (several pods report broker ID 2)";
     assert_eq!(removal_refusals(&ENGINE, &pods(), &outputs, "kafka-2"), [refusal]);
 }
 
@@ -347,5 +347,5 @@ fn two_brokers_are_not_drained_in_one_run() {
     let single = replace_in_outputs(&dynamic_quorum(), "Replicas: 2,3\tIsr: 2,3", "Replicas: 3\tIsr: 3");
     let single = replace_in_outputs(&single, "Replicas: 3,1\tIsr: 3,1", "Replicas: 1\tIsr: 1");
     let objections = removal(&ENGINE, &pods(), &single, "kafka-2", &["kafka-0"]).objections;
-    assert!(objections.iter().any(|objection| objection.code == "onePerRun"), "{objections:?}");
+    assert!(objections.iter().any(|objection| objection.rule == Rule::Unsupported), "{objections:?}");
 }

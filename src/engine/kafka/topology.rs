@@ -6,7 +6,7 @@ use super::answers::{Partition, ProbedPod, Server, Voter, running_brokers};
 use crate::engine::answer::one_line;
 use crate::engine::peers::{self, Peer};
 use crate::engine::unserved::data_without_writes;
-use crate::model::{Code, Finding, Known, Needs, Part, PartCopy, Pod, ProbeOutput, Severity, Topology, Workload};
+use crate::model::{Code, Finding, Known, Needs, Part, PartCopy, Pod, ProbeOutput, Rule, Severity, Topology, Workload};
 use crate::phrase::{count, few};
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
@@ -20,12 +20,12 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
         let data = own.clone().flat_map(|partition| partition_parts(partition, &probed_pods, &is_up));
         let quorum_error =
             probed.voters.as_ref().err().map(|why| Known::unknown(format!("the controller quorum is unknown ({why})")));
-        let hidden = server.hidden_topics().map(|why| ("lastCopy", Known::Unknown(why)));
+        let hidden = server.hidden_topics().map(|why| Rule::LastCopy.unknown(why));
         Ok(Peer {
             shown_as: (!is_broker).then(|| "controller".to_owned()),
             share: is_broker.then(|| count(own.count(), "partition")),
             parts: data.chain(probed.voters.iter().map(|voters| controllers(voters, &probed_pods))).collect(),
-            objections: quorum_error.map(|why| ("quorum", why)).into_iter().chain(hidden).collect(),
+            objections: quorum_error.map(|why| Rule::Quorum.for_now(why)).into_iter().chain(hidden).collect(),
             ..Peer::named(broker_id.to_string())
         })
     });

@@ -18,8 +18,8 @@ use super::script::single_probe;
 use super::sections::Sections;
 use super::{Engine, RemovalMethod, Resync};
 use crate::model::{
-    Code, Finding, Known, Lag, Member, MemberBlocker, Needs, Part, PartCopy, Pod, ProbeOutput, Role, Sessions,
-    Severity, Topology, Workload,
+    Code, Finding, Known, Lag, Member, Needs, Part, PartCopy, Pod, ProbeOutput, Role, Rule, Sessions, Severity,
+    Topology, Workload,
 };
 use crate::phrase::count;
 
@@ -194,7 +194,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
     };
     let votes_unknown = |(pod, answer): (&Pod, &Answer)| {
         let why = Known::Unknown(parts(pod, answer, primary, &unresponsive).err()?);
-        Some(MemberBlocker { pod: pod.name(), code: "quorum", why })
+        Some(Rule::Quorum.for_now(why).about(pod.name()))
     };
     let is_unlisted = |(pod, answer): &(&Pod, &Answer)| {
         let members = primary.and_then(|primary| primary.status.as_ref().ok()).map(|status| &status.members);

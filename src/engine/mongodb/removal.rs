@@ -10,8 +10,8 @@ use crate::engine::removal::other_cluster;
 use crate::engine::script::change_argv;
 use crate::engine::shortage::check_remaining_voters;
 use crate::engine::{MemberServer, ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{Part, PartCopy, Pod};
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Step, Timeout, Undo, Verdict};
+use crate::model::{Part, PartCopy, Pod, Verdict};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Step, Timeout, Undo};
 
 /// A majority commits a new configuration within seconds, unless the primary changes meanwhile.
 const TIMEOUT: Timeout = Timeout::seconds(180);
@@ -40,7 +40,7 @@ pub(super) fn step_down(answers: &ProbeAnswers<'_>, server: &MemberServer) -> Op
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let unknown = |why: &str| request.refuse_unknown("votes", why, "the state of the replica set must be known");
+    let unknown = |why: &str| request.refuse_unknown(why, "the state of the replica set must be known");
     let Some(pod) = answers.pods.iter().find(|pod| pod.meta.name == request.name.0) else {
         return unknown("pod not found");
     };

@@ -174,7 +174,7 @@ fn a_member_is_not_removed_when_the_others_could_not_elect_a_primary() {
         "quorum: 1 of 2 voters would remain; a quorum needs 2 (a majority of the remaining voters must be up)"
     );
     let unknown = removal_refusals(&ENGINE, &pods(), &answers("no-login", &[1]), "orders-mongo-2");
-    let why = "votes: the state of orders-mongo-2 in the cluster is unknown (no response for status)";
+    let why = "settings: the state of orders-mongo-2 in the cluster is unknown (no response for status)";
     assert_eq!(unknown, [why]);
 }
 
@@ -183,7 +183,7 @@ fn a_removed_member_is_not_confused_with_a_listed_member_of_another_statefulset(
     // The configuration lists an arbiter of another StatefulSet instead of the member.
     let outputs = replace_in_outputs(&answers("healthy", &[0, 1]), "orders-mongo-2.orders-mongo", "arbiter-0.arbiter");
     let refusals = |outputs: &[ProbeOutput]| removal_refusals(&ENGINE, &pods(), outputs, "orders-mongo-2");
-    let why = "votes: the state of orders-mongo-2 in the cluster is unknown (it may be one of the listed members)";
+    let why = "settings: the state of orders-mongo-2 in the cluster is unknown (it may be one of the listed members)";
     assert_eq!(refusals(&outputs), [why]);
     let own = probe_stdout("orders-mongo-2", "mongodb", &output("removed", 2));
     assert_eq!(refusals(&[outputs.clone(), vec![own]].concat()), [] as [&str; 0]);

@@ -4,7 +4,7 @@ use super::findings;
 use super::probed_pod::{ProbedPod, responding, version};
 use super::server::Server;
 use crate::engine::answer::one_line;
-use crate::model::{Code, Finding, Known, Member, MemberBlocker, Role, Severity, Topology, Workload};
+use crate::model::{Authority, Code, Finding, Known, Member, Objection, Role, Rule, Severity, Topology, Workload};
 use crate::phrase::few;
 
 /// `wsrep_local_state_comment` of a member that is in sync and not a donor.
@@ -22,6 +22,7 @@ pub(super) fn topology(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> To
         Err(why) => Member::unknown(probed.pod.name(), why),
     });
     Topology {
+        authority: Authority::Unknown,
         version: version(probed_pods, None),
         members: members.collect(),
         sync: None,
@@ -78,33 +79,33 @@ fn member(probed: &ProbedPod<'_>, server: &Server) -> Member {
 }
 
 /// Returns the blockers for stopping a member: all others must respond, belong to the Primary Component and be in sync.
-pub(super) fn objections(probed_pods: &[ProbedPod<'_>], target: &ProbedPod<'_>) -> Vec<MemberBlocker> {
+pub(super) fn objections(probed_pods: &[ProbedPod<'_>], target: &ProbedPod<'_>) -> Vec<Objection> {
     let remaining = || probed_pods.iter().filter(|one| one.name() != target.name());
-    let blocker = |code: &'static str, why: Known<String>| MemberBlocker { pod: target.pod.name(), code, why };
+    let blocker = |code: Rule, why: Known<String>| code.for_now(why).about(target.pod.name());
     let mut found = Vec::new();
     for one in remaining() {
         match &one.server {
             Err(why) => {
-                found.push(blocker("quorum", Known::unknown(format!("{} does not respond: {why}", one.name()))));
+                found.push(blocker(Rule::Quorum, Known::unknown(format!("{} does not respond: {why}", one.name()))));
             }
             Ok(server) if !is_serving(server) => {
-                found.push(blocker("quorum", Known::Value(format!("{} does not accept queries", one.name()))));
+                found.push(blocker(Rule::Quorum, Known::Value(format!("{} does not accept queries", one.name()))));
             }
             Ok(server) if state(server) != Some(SYNCED) => {
                 let state = state(server).map_or_else(|| "in an unknown state".to_owned(), one_line);
-                found.push(blocker("quorum", Known::Value(format!("{} is {state}", one.name()))));
+                found.push(blocker(Rule::Quorum, Known::Value(format!("{} is {state}", one.name()))));
             }
             Ok(_) => {}
         }
     }
     if remaining().next().is_none() {
-        found.push(blocker("lastCopy", Known::Value("no other member has a pod".to_owned())));
+        found.push(blocker(Rule::LastCopy, Known::Value("no other member has a pod".to_owned())));
     }
     let serving = responding(probed_pods).filter(|(_, server)| is_serving(server)).count();
     let own = target.server.as_ref().ok().filter(|server| is_serving(server)).and_then(size);
     if let Some(size) = own.filter(|size| *size < serving) {
         let why = format!("its cluster has only {size} of the {serving} members: there are several clusters");
-        found.push(blocker("lastCopy", Known::Value(why)));
+        found.push(blocker(Rule::LastCopy, Known::Value(why)));
     }
     found
 }

@@ -8,7 +8,7 @@ use super::server::{GroupRow, Server};
 use super::topology::is_caught_up;
 use crate::engine::answer::one_line;
 use crate::engine::voting_group::is_majority;
-use crate::model::{Code, Finding, Known, Lag, Member, MemberBlocker, Role, Severity, Topology, Workload};
+use crate::model::{Authority, Code, Finding, Known, Lag, Member, Objection, Role, Rule, Severity, Topology, Workload};
 use crate::phrase::{count, few};
 
 /// State of a member that participates in the group.
@@ -32,6 +32,7 @@ pub(super) fn topology(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> To
         Err(why) => Member::unknown(probed.pod.name(), why),
     });
     Topology {
+        authority: Authority::Unknown,
         version: version(probed_pods, primary),
         members: members.collect(),
         sync: None,
@@ -141,10 +142,10 @@ fn members_without_pod(probed_pods: &[ProbedPod<'_>]) -> Known<Vec<String>> {
 }
 
 /// Returns the blockers for stopping a member: the others must be a majority of the group, and all online.
-pub(super) fn objections(probed_pods: &[ProbedPod<'_>], target: &ProbedPod<'_>) -> Vec<MemberBlocker> {
-    let blocker = |code: &'static str, why: Known<String>| MemberBlocker { pod: target.pod.name(), code, why };
+pub(super) fn objections(probed_pods: &[ProbedPod<'_>], target: &ProbedPod<'_>) -> Vec<Objection> {
+    let blocker = |code: Rule, why: Known<String>| code.for_now(why).about(target.pod.name());
     let Some(rows) = best_view(probed_pods) else {
-        return vec![blocker("quorum", Known::unknown(NO_MAJORITY))];
+        return vec![blocker(Rule::Quorum, Known::unknown(NO_MAJORITY))];
     };
     let own = row_of(rows, target);
     let remaining = || rows.iter().filter(|row| Some(*row) != own);
@@ -154,15 +155,15 @@ pub(super) fn objections(probed_pods: &[ProbedPod<'_>], target: &ProbedPod<'_>) 
     let is_apart =
         |(probed, server): &(&ProbedPod<'_>, &Server)| role(server) == Role::Peer && row_of(rows, probed).is_none();
     if let Some((probed, _)) = responding(probed_pods).find(is_apart) {
-        found.push(blocker("clusters", Known::Value(format!("{} accepts writes in another group", probed.name()))));
+        found.push(blocker(Rule::Clusters, Known::Value(format!("{} accepts writes in another group", probed.name()))));
     }
     if let Some(row) = not_online.first() {
         let why = format!("{} is {}", one_line(&row.host), row.state.to_lowercase());
-        found.push(blocker("quorum", Known::Value(why)));
+        found.push(blocker(Rule::Quorum, Known::Value(why)));
     }
     if own.is_some() && !is_majority(online, rows.len() - 1) {
         let why = format!("{online} of {} would remain online, which is no majority", rows.len() - 1);
-        found.push(blocker("quorum", Known::Value(why)));
+        found.push(blocker(Rule::Quorum, Known::Value(why)));
     }
     found
 }

@@ -2,8 +2,7 @@
 
 use super::server::Server;
 use crate::engine::{ProbeAnswers, Rebuild, RebuildRequest};
-use crate::model::PodName;
-use crate::plan::{Objection, ObjectionKind};
+use crate::model::{Objection, PodName, Rule};
 
 /// Plans the rebuild of a member. Its template must fill the new volume.
 pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
@@ -28,9 +27,10 @@ pub(in crate::engine) fn check_own_writes(answers: &ProbeAnswers<'_>, name: &Pod
     (!others.iter().flat_map(origins).all(is_other)).then(|| {
         let measured =
             format!("{name} may have been the primary, and would skip its own transactions in the binary log");
-        Objection::new("newCluster", ObjectionKind::Permanent, measured, "it must get all data")
+        Rule::OwnWrites
+            .permanent(measured)
+            .limit("it must get all data")
             .hint("check that the template gives it a server_id that no member has had")
-            .allow("own-writes")
     })
 }
 

@@ -8,11 +8,11 @@ use super::channel::Channel;
 use super::probed_pod::ProbedPod;
 use super::server::Server;
 use super::{findings, galera, group, read_pods};
-use crate::engine::removal::check_no_followers;
+use crate::engine::removal::{check_no_followers, for_good};
 use crate::engine::shortage::quorum_at_risk;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{self, Known, Role};
-use crate::plan::{Check, EngineCheck, Objection, ObjectionKind, Verdict};
+use crate::model::{Known, Objection, ObjectionKind, Role, Rule, Verdict};
+use crate::plan::{Check, EngineCheck};
 
 /// Returns the objections against removing a member, and the checks after its removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -23,7 +23,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let servers = || probed_pods.iter().filter_map(|one| one.server.as_ref().ok());
     if request.remaining.is_empty() && servers().any(|server| server.is_galera() || server.is_group_member()) {
         let rule = "a cluster that is stopped completely must be bootstrapped manually";
-        let objection = Objection::new("lastCopy", ObjectionKind::Permanent, "no member would remain", rule);
+        let objection = Rule::CopyKept.permanent("no member would remain").limit(rule);
         Removal { objections: vec![objection], ..Removal::default() }
     } else if servers().any(Server::is_galera) {
         galera_removal(&probed_pods, probed, request)
@@ -76,18 +76,15 @@ fn check_no_errant_transactions(
         None => {
             let state = if is_receiving { "accepts writes" } else { "does not replicate" };
             let measured = format!("{} {state}, and its transactions cannot be compared", probed.name());
-            return Some(Objection::new("errant", ObjectionKind::Unknown, measured, rule).allow("diverged"));
+            return Some(Rule::Diverged.unknown(measured).limit(rule));
         }
     };
     let gtids = gtids.filter(|gtids| !gtids.is_empty())?;
     Some(
-        Objection::new(
-            "errant",
-            ObjectionKind::Permanent,
-            format!("{} has errant transactions that the primary does not have: {gtids}", probed.name()),
-            rule,
-        )
-        .hint("apply them on the primary, or re-clone the member"),
+        Rule::History
+            .permanent(format!("{} has errant transactions that the primary does not have: {gtids}", probed.name()))
+            .limit(rule)
+            .hint("apply them on the primary, or re-clone the member"),
     )
 }
 
@@ -133,16 +130,11 @@ fn galera_removal(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, request
     Removal { objections, removed_when, ..Removal::default() }
 }
 
-/// Unhealthy members may recover, so their blockers are transient; being the last copy is permanent.
-fn to_objection(objection: model::MemberBlocker) -> Objection {
-    let rule = "the remaining members must be healthy and have quorum";
-    match objection.why {
-        Known::Value(why) if objection.code == "lastCopy" => {
-            Objection::new(objection.code, ObjectionKind::Permanent, why, rule)
-        }
-        Known::Value(why) => Objection::new(objection.code, ObjectionKind::Transient, why, rule),
-        Known::Unknown(why) => Objection::new(objection.code, ObjectionKind::Unknown, why, rule),
-    }
+/// Unhealthy members may recover, so their objections are transient; being the last copy is permanent.
+fn to_objection(objection: Objection) -> Objection {
+    let is_last = objection.rule == Rule::LastCopy && !objection.is_unknown();
+    let kind = if is_last { ObjectionKind::Permanent } else { objection.kind };
+    Objection { kind, ..for_good(objection) }.limit("the remaining members must be healthy and have quorum")
 }
 
 /// Judges from the answers of the remaining members whether a member has been removed.

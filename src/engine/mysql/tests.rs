@@ -2,10 +2,10 @@ use super::{MARIADB, MYSQL, probe};
 use crate::engine::tests::{pod, probe_result, probe_stdout, read, recorded, roles, without_pod};
 use crate::engine::{ProbeAnswers, RemovalRequest};
 use crate::model::{
-    Answer, Code, ContainerSpec, Finding, Known, Lag, Member, Pod, ProbeOutput, Role, Sessions, SyncState, Topology,
-    Workload,
+    Answer, Code, ContainerSpec, Finding, Known, Lag, Member, ObjectionKind, Pod, ProbeOutput, Role, Rule, Sessions,
+    SyncState, Topology, Verdict, Workload,
 };
-use crate::plan::{Check, EngineCheck, Verdict};
+use crate::plan::{Check, EngineCheck};
 
 pub(in crate::engine::mysql) const NAMES: [&str; 3] = ["db-0", "db-1", "db-2"];
 
@@ -289,7 +289,20 @@ fn a_replication_group_is_read_from_its_members_views() {
 
     let killed = scene_of(MY, "group-killed", &["db-0", "db-1"]);
     assert_eq!(codes(&killed), [(Code::MemberDown, "pod/db-2")]);
-    let against: Vec<_> = killed.objections.iter().map(|one| (one.pod.as_str(), one.why.clone())).collect();
+    let against: Vec<_> = killed
+        .objections
+        .iter()
+        .map(|one| {
+            (
+                one.about.as_ref().unwrap().as_str(),
+                if one.is_unknown() {
+                    Known::Unknown(one.measured.clone())
+                } else {
+                    Known::Value(one.measured.clone())
+                },
+            )
+        })
+        .collect();
     assert!(against.contains(&("db-1", Known::Value("db-2.db is unreachable".to_owned()))), "{against:?}");
 
     let lost = scene_of(MY, "group-lost", &["db-1"]);
@@ -316,7 +329,7 @@ fn galera_members_are_peers() {
 
     let desynced = scene(MARIA, "galera-desynced");
     assert_eq!(codes(&desynced), [(Code::MembersChanging, "pod/db-1")]);
-    let against: Vec<_> = desynced.objections.iter().map(|one| one.pod.as_str()).collect();
+    let against: Vec<_> = desynced.objections.iter().map(|one| one.about.as_ref().unwrap().as_str()).collect();
     assert_eq!(against, ["db-0", "db-2"]);
 
     let lost = scene_of(MARIA, "galera-lost", &["db-0"]);
@@ -344,7 +357,7 @@ fn removal(folder: &str, scene: &str, names: &[&str]) -> (Vec<(&'static str, Str
         .removed_when
         .into_iter()
         .filter_map(|check| if let Check::Engine(one) = check { Some(one) } else { None });
-    (removal.objections.into_iter().map(|one| (one.code, one.measured)).collect(), checks.collect())
+    (removal.objections.into_iter().map(|one| (one.rule.code(), one.measured)).collect(), checks.collect())
 }
 
 /// Judges a check by the answers of db-0 and db-1.
@@ -385,7 +398,7 @@ fn a_member_with_replicas_or_errant_transactions_is_not_removed() {
         remaining: Vec::new(),
     };
     let objections = MYSQL.removal(&answers, &request).objections;
-    let cascade = objections.iter().find(|one| one.code == "cascade").unwrap();
+    let cascade = objections.iter().find(|one| one.rule == Rule::Cascade).unwrap();
     assert_eq!(cascade.measured, "db-2 has replicas: db-1");
 
     let with_errant = recorded("mysql/9.7.4/errant-db-1.txt").replace("server_id\t101", "server_id\t102");
@@ -394,25 +407,25 @@ fn a_member_with_replicas_or_errant_transactions_is_not_removed() {
     let topology = MYSQL.read(&Workload::default(), &pods, &outputs);
     let answers = ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology };
     let objections = MYSQL.removal(&answers, &request).objections;
-    assert_eq!(objections.iter().map(|one| one.code).collect::<Vec<_>>(), ["errant"]);
+    assert_eq!(objections.iter().map(|one| one.rule.code()).collect::<Vec<_>>(), ["errant"]);
 }
 
 #[test]
 fn removal_from_a_group_or_galera_cluster_keeps_quorum_and_is_checked_on_the_others() {
     let (objections, checks) = removal(MY, "group-healthy", &NAMES);
     assert_eq!(objections, [("quorum", "2 members would remain".to_owned())]);
-    assert!(matches!(judged(&checks[0], MY, "group-healthy"), Verdict::NotYet { .. }));
+    assert!(judged(&checks[0], MY, "group-healthy").is(ObjectionKind::Transient));
     assert_eq!(judged(&checks[0], MY, "group-left"), Verdict::Holds);
 
     let (objections, checks) = removal(MARIA, "galera-healthy", &NAMES);
     assert_eq!(objections, [("quorum", "2 members would remain".to_owned())]);
     assert_eq!(checks[0].param("size"), "2");
-    assert!(matches!(judged(&checks[0], MARIA, "galera-healthy"), Verdict::NotYet { .. }));
+    assert!(judged(&checks[0], MARIA, "galera-healthy").is(ObjectionKind::Transient));
     assert_eq!(judged(&checks[0], MARIA, "galera-left"), Verdict::Holds);
     let (objections, _) = removal(MARIA, "galera-desynced", &NAMES);
     assert!(objections.contains(&("quorum", "db-1 is Donor/Desynced".to_owned())), "{objections:?}");
     let unknown = EngineCheck::new("other", &[], "");
-    assert!(matches!(judged(&unknown, MY, "healthy"), Verdict::Broken { .. }));
+    assert!(judged(&unknown, MY, "healthy").is(ObjectionKind::Permanent));
 }
 
 #[test]

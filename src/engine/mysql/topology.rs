@@ -8,7 +8,7 @@ use super::probed_pod::{ProbedPod, display_name, member as registered_member, re
 use super::server::{RegisteredReplica, Server};
 use super::{findings, semi_sync};
 use crate::engine::answer::one_line;
-use crate::model::{Known, Lag, Member, Role, SyncRule, SyncState, Topology};
+use crate::model::{Authority, Known, Lag, Member, Role, SyncRule, SyncState, Topology};
 
 /// The primary and its server, or the reason why there is none to compare with.
 type Primary<'s, 'a> = Result<(&'s ProbedPod<'a>, &'s Server), String>;
@@ -23,6 +23,7 @@ pub(super) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
     });
     let upstream = upstream(probed_pods);
     Topology {
+        authority: Authority::Unknown,
         version: version(probed_pods, primary.as_ref().ok().map(|(_, server)| *server)),
         members: members.collect(),
         slots: Vec::new(),

@@ -11,12 +11,9 @@ use crate::engine::removal::{current_objections, none_remaining};
 use crate::engine::script::change_argv;
 use crate::engine::voting_group::VotingMember;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{self, ContainerName, Pod};
+use crate::model::{ContainerName, Objection, Pod, Rule, Verdict};
 use crate::phrase::{count, few};
-use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Operation, Step, Timeout, Undo,
-    Verdict, When,
-};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Operation, Step, Timeout, Undo, When};
 
 /// Moving large streams takes hours.
 const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
@@ -48,8 +45,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     };
     let mut objections = group.removal_objections_after_stop(request);
     // The removal itself moves streams that have their only replica here.
-    let applies =
-        |one: &model::MemberBlocker| one.code != "quorum" && (one.code != "lastCopy" || one.why.value().is_none());
+    let applies = |one: &Objection| one.rule != Rule::Quorum && (one.rule != Rule::LastCopy || one.is_unknown());
     objections.extend(current_objections(
         answers,
         request,
@@ -60,10 +56,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         // Without a meta group its streams exist only here.
         let has_streams = answer.streams.iter().flatten().next().is_some();
         let rule = "another server must be able to take over the streams";
-        objections.extend(
-            has_streams
-                .then(|| Objection::new("lastCopy", ObjectionKind::Permanent, "its streams would be lost", rule)),
-        );
+        objections.extend(has_streams.then(|| Rule::CopyKept.permanent("its streams would be lost").limit(rule)));
         return Removal { objections, ..Removal::default() };
     };
     objections.extend((!answer.has_system_account).then(no_system_account));
@@ -88,13 +81,13 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 
 fn unknown(why: &str) -> Removal {
     let rule = "the cluster state must be known";
-    Removal { objections: vec![Objection::new("quorum", ObjectionKind::Unknown, why, rule)], ..Removal::default() }
+    Removal { objections: vec![Rule::QuorumKept.unknown(why).limit(rule)], ..Removal::default() }
 }
 
 fn no_system_account() -> Objection {
     let measured = "login to the system account with the server's configuration failed";
     let rule = "only the system account can move the streams of all accounts and remove a server";
-    Objection::new("systemAccount", ObjectionKind::Permanent, measured, rule).hint(
+    Rule::Settings.permanent(measured).limit(rule).hint(
         "add a user with a password to the account in system_account, or to $SYS (accounts: {$SYS: {users: [{user: \
          admin, password: ...}]}}), and reload the configuration",
     )
@@ -111,7 +104,7 @@ fn too_few_servers(probed_pods: &[ProbedPod<'_>], remaining: usize) -> Option<Ob
     (remaining > 0 && !over_replicated.is_empty()).then(|| {
         let measured = format!("{} would remain", count(remaining, "server"));
         let rule = format!("each replica needs its own server; streams with more replicas: {}", few(&over_replicated));
-        Objection::new("copies", ObjectionKind::Permanent, measured, rule).hint(format!(
+        Rule::CopyKept.permanent(measured).limit(rule).hint(format!(
             "lower the number of replicas first: `{}`",
             crate::phrase::command("nats stream edit STREAM --replicas {}", &[&remaining])
         ))

@@ -3,16 +3,16 @@
 use super::server::{Answer, Stream};
 use super::topology::ProbedPod;
 use crate::engine::answer::one_line;
-use crate::model::{Known, MemberBlocker, Needs, Part, PartCopy, Topology};
+use crate::model::{Known, Needs, Part, PartCopy, Rule, Topology};
 use crate::phrase::few;
 
 /// Adds the streams of each server, and objects to stopping it unless all their replicas are current.
 pub(super) fn add_streams(topology: &mut Topology, probed_pods: &[ProbedPod<'_>]) {
     let all: Vec<&Answer> = probed_pods.iter().filter_map(|probed| probed.answer.as_ref().ok()).collect();
     for (pod, answer) in probed_pods.iter().filter_map(|probed| Some((probed.pod, probed.answer.as_ref().ok()?))) {
-        let mut object = |code, why| topology.objections.push(MemberBlocker { pod: pod.name(), code, why });
+        let mut object = |code: Rule, why| topology.objections.push(code.for_now(why).about(pod.name()));
         if let Err(why) = &answer.streams {
-            object("lastCopy", Known::unknown(format!("its streams are unknown ({why})")));
+            object(Rule::LastCopy, Known::unknown(format!("its streams are unknown ({why})")));
         }
         let (mut lagging, mut unknown) = (Vec::new(), Vec::new());
         for stream in answer.streams.iter().flatten() {
@@ -28,10 +28,10 @@ pub(super) fn add_streams(topology: &mut Topology, probed_pods: &[ProbedPod<'_>]
             topology.parts.push(Part::data("stream", name, needs, PartCopy::counted(pod.name(), replicas, replicas)));
         }
         if !lagging.is_empty() {
-            object("streams", Known::Value(format!("not all replicas of {} are current", few(&lagging))));
+            object(Rule::CopyKept, Known::Value(format!("not all replicas of {} are current", few(&lagging))));
         }
         if !unknown.is_empty() {
-            object("streams", Known::unknown(format!("no response from the leader of {}", few(&unknown))));
+            object(Rule::CopyKept, Known::unknown(format!("no response from the leader of {}", few(&unknown))));
         }
     }
 }

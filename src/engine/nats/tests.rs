@@ -3,8 +3,8 @@ use crate::engine::tests::{
     blockers_of, findings_of, judge, objection_texts, pod, probe_stdout, read, recorded, removal, replace_in_outputs,
     roles, scene, shown_states, without_pod,
 };
-use crate::model::{Code, Known, ProbeOutput, Role, Severity, Topology};
-use crate::plan::{Effect, EngineCheck, Step, Undo, Verdict};
+use crate::model::{Code, Known, Objection, ObjectionKind, ProbeOutput, Role, Severity, Topology, Verdict};
+use crate::plan::{Effect, EngineCheck, Step, Undo};
 
 const ALL: [&str; 4] = ["nats-0", "nats-1", "nats-2", "nats-3"];
 
@@ -83,11 +83,11 @@ fn streams_are_moved_first_and_the_server_is_removed_after_its_pod() {
 #[test]
 fn a_removal_needs_the_system_account_and_enough_servers_for_all_replicas() {
     let no_system_account = plan_removal("nats-3", &replace_in_outputs(&answers(&ALL), "# system\nyes\n", ""));
-    assert!(objection_texts(&no_system_account)[0].starts_with("systemAccount: login to the system account"));
+    assert!(objection_texts(&no_system_account)[0].starts_with("settings: login to the system account"));
     let too_many_replicas =
         plan_removal("nats-3", &replace_in_outputs(&answers(&ALL), "\"num_replicas\": 3", "\"num_replicas\": 4"));
     let copies =
-        "copies: 3 servers would remain (each replica needs its own server; streams with more replicas: ORDERS)";
+        "copyKept: 3 servers would remain (each replica needs its own server; streams with more replicas: ORDERS)";
     assert!(
         objection_texts(&too_many_replicas).contains(&copies.to_owned()),
         "{:?}",
@@ -103,9 +103,9 @@ fn removal_checks_are_judged_by_the_server_itself_and_the_meta_leader() {
         judge(&ENGINE, &ALL.map(pod), &answers(responding), &check)
     };
     assert!(
-        matches!(judge("empty", "nats-3", &ALL), Verdict::NotYet { why, .. } if why == "2 streams still on nats-3")
+        matches!(judge("empty", "nats-3", &ALL), Verdict::Fails(Objection { kind: ObjectionKind::Transient, measured: why, .. }) if why == "2 streams still on nats-3")
     );
-    assert!(matches!(judge("empty", "nats-3", &ALL[..3]), Verdict::Unknown { .. }));
+    assert!(judge("empty", "nats-3", &ALL[..3]).is(ObjectionKind::Unknown));
     assert_eq!(judge("not-leader", "nats-1", &ALL), Verdict::not_yet("nats-1 is still the meta leader"));
     assert_eq!(judge("not-leader", "nats-3", &ALL), Verdict::Holds);
     assert_eq!(judge("removed", "nats-3", &ALL), Verdict::not_yet("the meta group still lists nats-3"));

@@ -1,9 +1,8 @@
 //! Removal of a member: after its pod is deleted, Patroni drops it from the cluster once its `ttl` expires.
 
-use crate::engine::ProbeAnswers;
-use crate::engine::{Removal, RemovalRequest, postgres};
-use crate::model::{Code, Known, Topology};
-use crate::plan::{Check, EngineCheck, Objection, ObjectionKind, Verdict};
+use crate::engine::{ProbeAnswers, Removal, RemovalRequest, postgres};
+use crate::model::{Code, Known, Objection, Rule, Topology, Verdict};
+use crate::plan::{Check, EngineCheck};
 
 /// Plans the removal of a member. Patroni drops the member's slot itself.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -23,13 +22,10 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 fn check_not_paused(topology: &Topology) -> Option<Objection> {
     let paused = topology.findings.iter().any(|finding| finding.code == Code::FailoverPaused);
     paused.then(|| {
-        Objection::new(
-            "paused",
-            ObjectionKind::Permanent,
-            "Patroni is paused",
-            "Patroni must be active while a member is removed",
-        )
-        .hint("run `patronictl resume` first")
+        Rule::Manager
+            .permanent("Patroni is paused")
+            .limit("Patroni must be active while a member is removed")
+            .hint("run `patronictl resume` first")
     })
 }
 

@@ -3,9 +3,9 @@ use crate::engine::recognise;
 use crate::engine::tests::{judge, pod, probe_stdout, read, recorded, without_pod};
 use crate::model::{
     Code, ContainerSpec, Known, Member, Pod, ProbeOutput, Role, Sessions, Severity, SyncRule, SyncState, Topology,
-    Workload,
+    Verdict, Workload,
 };
-use crate::plan::{EngineCheck, Verdict};
+use crate::plan::EngineCheck;
 
 fn document(file: &str) -> String {
     recorded(&format!("patroni/4/{file}.json")).trim().to_owned()

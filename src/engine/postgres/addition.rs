@@ -4,17 +4,17 @@ use super::operations::{CLONE, CONNINFO};
 use super::promotion::{create_slots, replicate_from, streams_from};
 use super::server::Server;
 use crate::engine::{
-    Addition, AdditionRequest, MemberServer, OldVolume, ProbeAnswers, Rebuild, RebuildRequest, Rejoin, SELF_JOIN,
+    Addition, AdditionRequest, MemberServer, OldVolume, ProbeAnswers, Rebuild, RebuildRequest, Rejoin,
 };
-use crate::model::{PodName, Role, Uid};
-use crate::plan::{AppliedWhen, Check, ObjectRef, Objection, ObjectionKind, Step, Undo, When};
+use crate::model::{Objection, PodName, Role, Rule, Uid};
+use crate::plan::{AppliedWhen, Check, ObjectRef, Step, Undo, When};
 
 /// Plans the addition of a standby.
 pub(in crate::engine) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
     let (name, topology) = (&request.name, answers.topology);
     let Some((primary, address)) = primary_with_address(answers, request.servers) else {
         let why = "the primary or its host name is unknown";
-        let objection = Objection::new("noPrimary", ObjectionKind::Unknown, why, "a standby must reach the primary");
+        let objection = Rule::NoPrimary.unknown(why).limit("a standby must reach the primary");
         return Addition::new(OldVolume::Unknown(why.to_owned())).refuse(objection);
     };
     let own_slot = slot_name(name);
@@ -128,8 +128,7 @@ fn check_clones(launch_settings: &[String]) -> Option<Objection> {
     (!clones).then(|| {
         let measured = "nothing shows that the pod template clones the primary";
         let rule = "on an empty volume, the image runs `initdb` and starts a second primary";
-        Objection::new("newCluster", ObjectionKind::Permanent, measured, rule)
+        Rule::SelfJoin.permanent(measured).limit(rule)
             .hint("run `pg_basebackup` in an init container if the volume is empty; a script that does so already is not read, and needs the override")
-            .allow(SELF_JOIN)
     })
 }

@@ -1,14 +1,11 @@
 //! Removal of a standby: no other standby may stream from it, and its replication slots are dropped afterwards.
 
 use super::operations::{CREATE_SLOTS, DROP_SLOTS};
-use crate::engine::ProbeAnswers;
 use crate::engine::removal::check_no_followers;
-use crate::engine::{Removal, RemovalRequest};
-use crate::model::{Known, Member, PodName, Role, Topology};
+use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::model::{Known, Member, Objection, PodName, Role, Rule, Topology, Verdict};
 use crate::phrase::bytes;
-use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When,
-};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Step, Timeout, Undo, When};
 
 /// Timeout until the slot of a removed standby is inactive: `wal_sender_timeout` is 60 s by default.
 const SLOT_TIMEOUT: Timeout = Timeout::seconds(90);
@@ -66,20 +63,15 @@ fn check_not_ahead(topology: &Topology, member: &Member) -> Option<Objection> {
     let (primary, ahead) = super::findings::wal_ahead(topology, member)?;
     let measured = format!("{} has {} of WAL that {primary} does not have", member.pod, bytes(ahead));
     let rule = "a member that may have unreplicated transactions cannot be removed";
-    let objection = Objection::new("diverged", ObjectionKind::Permanent, measured, rule);
-    Some(objection.hint("save the data that you need from it first").allow("diverged"))
+    let objection = Rule::History.permanent(measured).limit(rule);
+    Some(objection.hint("save the data that you need from it first").under(Rule::Diverged))
 }
 
 fn check_external_slot(topology: &Topology, member: &Member) -> Option<Objection> {
     let upstream =
         topology.upstream.as_ref().filter(|upstream| member.source.as_ref().is_none_or(|own| own == *upstream))?;
     let measured = format!("{} streams from {upstream}, where its replication slot cannot be dropped", member.pod);
-    let objection = Objection::new(
-        "upstream",
-        ObjectionKind::Permanent,
-        measured,
-        "an unused slot retains WAL until the disk is full",
-    );
+    let objection = Rule::Upstream.permanent(measured).limit("an unused slot retains WAL until the disk is full");
     Some(objection.hint("use `kubectl scale`, then drop any slot on that server"))
 }
 
@@ -88,9 +80,10 @@ fn check_repmgr(request: &RemovalRequest<'_>) -> Option<Objection> {
     let mut variables = request.workload.template.containers.iter().flat_map(|container| &container.env_names);
     (!request.remaining.is_empty() && variables.any(|name| name.starts_with("REPMGR_"))).then(|| {
         let rule = "a failover needs a majority of the registered nodes";
-        Objection::new("quorum", ObjectionKind::Permanent, "repmgr would still count the removed node", rule)
+        Rule::Tolerance
+            .permanent("repmgr would still count the removed node")
+            .limit(rule)
             .hint("run `repmgr standby unregister --node-id ID` on the primary right after the removal")
-            .allow("quorum")
     })
 }
 

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use super::server::{Server, SlotRow, Standby};
 use super::{findings, sync};
 use crate::engine::answer::one_line;
-use crate::model::{Known, Lag, Member, MemberBlocker, Pod, PodName, Role, Slot, SyncRule, SyncState, Topology};
+use crate::model::{
+    Authority, Known, Lag, Member, Objection, Pod, PodName, Role, Rule, Slot, SyncRule, SyncState, Topology,
+};
 
 /// Programs that read WAL from a server without being standbys.
 const WAL_CLIENTS: &[&str] = &["pg_basebackup", "pg_receivewal", "barman_receive_wal"];
@@ -64,6 +66,7 @@ pub(in crate::engine) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
     });
     let upstream = upstream(probed_pods);
     let mut topology = Topology {
+        authority: Authority::Unknown,
         version: version(probed_pods, &primary),
         members: members.collect(),
         slots: responding(probed_pods).flat_map(|(pod, server)| slots(pod, server, probed_pods)).collect(),
@@ -83,9 +86,9 @@ pub(in crate::engine) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
 }
 
 /// Stopping a server aborts its base backups.
-fn running_backup((pod, server): (&Pod, &Server)) -> Option<MemberBlocker> {
+fn running_backup((pod, server): (&Pod, &Server)) -> Option<Objection> {
     let why = || Known::Value("a base backup of it is running".to_owned());
-    server.is_backed_up().then(|| MemberBlocker { pod: pod.name(), code: "backup", why: why() })
+    server.is_backed_up().then(|| Rule::Backup.for_now(why()).about(pod.name()))
 }
 
 /// Returns the server outside the database from which a standby streams, if no member is or might be a primary.

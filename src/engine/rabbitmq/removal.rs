@@ -11,11 +11,9 @@ use crate::engine::removal::{current_objections, holds_if, none_remaining, other
 use crate::engine::script::change_argv;
 use crate::engine::shortage::{SAFE_SIZE, quorum_at_risk};
 use crate::engine::{MemberServer, ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{self, ContainerName, Part};
+use crate::model::{ContainerName, Objection, Part, Rule, Verdict};
 use crate::phrase::few;
-use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When,
-};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo, When};
 
 /// Large queues take long to replicate.
 const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(60 * 60);
@@ -46,7 +44,7 @@ pub(super) fn drain(answers: &ProbeAnswers<'_>, server: &MemberServer) -> Option
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    let refused = |why: &str| request.refuse_unknown("cluster", why, "the cluster state must be known");
+    let refused = |why: &str| request.refuse_unknown(why, "the cluster state must be known");
     let Some(pod) = answers.pods.iter().find(|pod| pod.meta.name == request.name.0) else {
         return refused("pod not found");
     };
@@ -84,7 +82,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let hosted = queues.iter().filter(|queue| queue.nodes().contains(node)).filter_map(|queue| queue.part(pod_of));
     let remaining_parts = hosted.map(|part| part.without(|pod| request.removes(pod)));
     // `check_replicas` has more detail on queues that are lost or lose their quorum.
-    let applies = |one: &model::MemberBlocker| !matches!(one.code, "quorum" | "lastCopy") || one.why.value().is_none();
+    let applies = |one: &Objection| !matches!(one.rule, Rule::LastCopy | Rule::Quorum) || one.is_unknown();
     let current = current_objections(answers, request, "the cluster must be healthy before a node is removed", applies);
     let objections = current
         .chain(check_replicas(remaining_parts, remaining_nodes))
@@ -135,31 +133,26 @@ fn check_replicas(queues: impl Iterator<Item = Part>, remaining_nodes: usize) ->
         let hint = "add replicas of quorum queues on another node with `rabbitmq-queues grow NODE all`; a classic \
                        queue exists on one node only: let clients consume its messages, then delete it";
         let rule = "every queue must have a replica on a remaining node";
-        let objection =
-            Objection::new("lastCopy", ObjectionKind::Permanent, format!("{} would be lost", few(&lost)), rule);
+        let objection = Rule::CopyKept.permanent(format!("{} would be lost", few(&lost))).limit(rule);
         found.push(objection.hint(hint));
     }
     if !without_quorum.is_empty() {
         let measured =
             format!("{} would have no majority of online replicas on the remaining nodes", few(&without_quorum));
         let rule = "every queue must keep its quorum without the node";
-        found.push(Objection::new("quorum", ObjectionKind::Transient, measured, rule));
+        found.push(Rule::QuorumKept.transient(measured).limit(rule));
     }
     if !under_replicated.is_empty() {
         let measured = format!("{} would have fewer than {SAFE_SIZE} replicas", few(&under_replicated));
-        let under_replicated = Objection::new(
-            "quorum",
-            ObjectionKind::Permanent,
-            measured,
-            "a queue must survive the loss of one more node",
-        );
+        let under_replicated =
+            Rule::QuorumKept.permanent(measured).limit("a queue must survive the loss of one more node");
         let more = remaining_nodes >= SAFE_SIZE;
         let under_replicated = if more {
             under_replicated.hint("add another replica first: `rabbitmq-queues grow NODE all`")
         } else {
             under_replicated
         };
-        found.push(under_replicated.allow("quorum"));
+        found.push(under_replicated.under(Rule::Tolerance));
     }
     found
 }

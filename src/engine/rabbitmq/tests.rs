@@ -77,7 +77,7 @@ fn an_unresponsive_node_blocks_the_others_while_the_cluster_still_lists_it_as_ru
     assert_eq!(topology.cluster.as_deref(), Some("3 of 3 nodes running"));
     assert_eq!(
         blockers_of(&topology, "mq-1"),
-        ["memberUnknown? it is unknown whether mq-2 is up (no answer within 5s)"]
+        ["unresponsive? it is unknown whether mq-2 is up (no answer within 5s)"]
     );
 }
 
@@ -86,7 +86,7 @@ fn a_node_in_maintenance_mode_is_detached_and_no_other_is_safe_to_stop() {
     let topology = read(&ENGINE, &pods(), &answers("cluster_status-drained", "queues-healthy", 3));
     assert_eq!(role_names(&topology), ["peer", "peer", "detached"]);
     assert_eq!(topology.members[2].shown_as.as_deref(), Some("maintenance mode"));
-    assert_eq!(blockers_of(&topology, "mq-1"), ["maintenance: rabbit@mq-2.mq in maintenance mode"]);
+    assert_eq!(blockers_of(&topology, "mq-1"), ["health: rabbit@mq-2.mq in maintenance mode"]);
     assert_eq!(blockers_of(&topology, "mq-2"), ["lastCopy: queue far would have no available copy"]);
 }
 

@@ -3,9 +3,11 @@
 use super::answers::{ClusterView, ProbedPod, Queue};
 use crate::engine::addition::separate_cluster;
 use crate::engine::answer::one_line;
-use crate::engine::peers::{self, Peer, PeerObjection};
+use crate::engine::peers::{self, Peer};
 use crate::engine::unserved::data_without_writes;
-use crate::model::{Code, Finding, Known, Part, PartCopy, Pod, PodName, ProbeOutput, Severity, Topology, Workload};
+use crate::model::{
+    Code, Finding, Known, Objection, Part, PartCopy, Pod, PodName, ProbeOutput, Rule, Severity, Topology, Workload,
+};
 use crate::phrase::{count, few, kubectl};
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
@@ -134,25 +136,25 @@ fn removed_peer(pod: &Pod) -> Peer {
     Peer { serves: false, shown_as: Some("not in the cluster".to_owned()), ..Peer::named(pod.meta.name.clone()) }
 }
 
-fn objections(own: &str, cluster: &ClusterView, queues_error: Option<&String>) -> Vec<PeerObjection> {
+fn objections(own: &str, cluster: &ClusterView, queues_error: Option<&String>) -> Vec<Objection> {
     let mut found = Vec::new();
     let others = || cluster.nodes().filter(|node| *node != own);
     let down: Vec<&String> = others().filter(|node| !cluster.is_running(node)).collect();
     if !down.is_empty() {
-        found.push(("memberDown", Known::Value(format!("{} not running", one_line(&few(&down))))));
+        found.push(Rule::MemberDown.transient(format!("{} not running", one_line(&few(&down)))));
     }
     let in_maintenance: Vec<&String> = others().filter(|node| cluster.in_maintenance(node)).collect();
     if !in_maintenance.is_empty() {
-        found.push(("maintenance", Known::Value(format!("{} in maintenance mode", one_line(&few(&in_maintenance))))));
+        found.push(Rule::Health.transient(format!("{} in maintenance mode", one_line(&few(&in_maintenance)))));
     }
     if !cluster.partitions.is_empty() {
-        found.push(("partitions", Known::Value("the cluster has a network partition".to_owned())));
+        found.push(Rule::Health.transient("the cluster has a network partition".to_owned()));
     }
     if !cluster.alarms.is_empty() {
-        found.push(("alarms", Known::Value(format!("{} in effect", count(cluster.alarms.len(), "alarm")))));
+        found.push(Rule::Health.transient(format!("{} in effect", count(cluster.alarms.len(), "alarm"))));
     }
     if let Some(why) = queues_error {
-        found.push(("quorum", Known::unknown(format!("it is unknown whether queues would lose their quorum ({why})"))));
+        found.push(Rule::Quorum.unknown(format!("it is unknown whether queues would lose their quorum ({why})")));
     }
     found
 }

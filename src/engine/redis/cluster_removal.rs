@@ -6,11 +6,9 @@ use super::topology::ProbedPod;
 use crate::engine::redis::operations;
 use crate::engine::removal::{current_objections, other_cluster};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::Known;
+use crate::model::{Known, Objection, ObjectionKind, Rule, Verdict};
 use crate::phrase::{count, few};
-use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When,
-};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo, When};
 
 /// The other nodes forget it one after another. A forgotten node is banned for a minute before it can be added again.
 const REMOVAL_TIMEOUT: Timeout = Timeout::seconds(180);
@@ -29,7 +27,7 @@ pub(super) fn removal(
     let nodes = probed.and_then(|probed| Some((probed, probed.nodes()?)));
     let Some((probed, nodes)) = nodes else {
         let why = "the node's view of the cluster is unknown";
-        let unknown = Objection::new("cluster", ObjectionKind::Unknown, why, "the state of the cluster must be known");
+        let unknown = Rule::NotRead.unknown(why).limit("the state of the cluster must be known");
         return Removal { objections: vec![unknown], ..Removal::default() };
     };
     if nodes.is_alone() && nodes.myself.slots > 0 {
@@ -44,24 +42,20 @@ pub(super) fn removal(
     let followers: Vec<String> = view.replicas(&nodes.myself.id).map(|entry| view.display_name(entry)).collect();
     if !followers.is_empty() {
         let measured = format!("{} has replicas: {}", probed.name(), few(&followers));
-        let cascade = Objection::new(
-            "cascade",
-            ObjectionKind::Permanent,
-            measured,
-            "no member may replicate from a member that is removed",
-        );
+        let cascade = Rule::Cascade.permanent(measured);
         objections.push(cascade.hint("make them replicate from another master first (`CLUSTER REPLICATE`)"));
     }
     Removal { drains_data: true, ..Removal::in_one_step(removal_step(request, probed, &nodes.myself), objections) }
 }
 
 /// Returns the blockers for stopping the node, which apply to its removal, too. Its slots are handled in `check_no_slots`.
+#[expect(clippy::wildcard_enum_match_arm, reason = "all other rules apply as they are")]
 fn blocker_objections(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Vec<Objection> {
     let rule = "the cluster must be healthy, and every master must keep a replica";
-    let current = current_objections(answers, request, rule, |one| one.code != "primary");
-    let refined = current.map(|objection| match objection.code {
-        "lastCopy" => Objection { kind: ObjectionKind::Permanent, ..objection }.allow("no-replica"),
-        "slotsMoving" => objection
+    let current = current_objections(answers, request, rule, |one| one.rule != Rule::Primary);
+    let refined = current.map(|objection| match objection.rule {
+        Rule::CopyKept => Objection { kind: ObjectionKind::Permanent, ..objection }.under(Rule::LastReplica),
+        Rule::DataMoving => objection
             .hint("wait for the migration, or complete an interrupted one: `redis-cli --cluster fix HOST:PORT`"),
         _ => objection,
     });
@@ -85,10 +79,7 @@ fn check_no_slots(probed: &ProbedPod<'_>, myself: &ListedNode, view: &ClusterVie
         &[&myself.port, &myself.id, &to, &myself.slots],
     );
     let hint = format!("move them first: `{reshard}` inside {}", probed.name());
-    Some(
-        Objection::new("slots", ObjectionKind::Permanent, measured, "only a master without slots can be removed")
-            .hint(hint),
-    )
+    Some(Rule::CopyKept.permanent(measured).limit("only a master without slots can be removed").hint(hint))
 }
 
 /// Enough masters must remain to detect the failure of one and agree on it.
@@ -97,7 +88,7 @@ fn check_min_masters(myself: &ListedNode, view: &ClusterView<'_>) -> Option<Obje
     (myself.master.is_none() && left < MIN_MASTERS).then(|| {
         let measured = format!("{} with slots would remain", count(left, "master"));
         let rule = format!("at least {MIN_MASTERS} masters must remain to agree on a failure");
-        Objection::new("masters", ObjectionKind::Permanent, measured, rule).allow("few-masters")
+        Rule::Tolerance.permanent(measured).limit(rule)
     })
 }
 

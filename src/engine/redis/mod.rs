@@ -44,6 +44,7 @@ pub(super) const ENGINE: Engine = Engine {
         disconnect_clients: || Some(operations::DISCONNECT_CLIENTS.with(&[])),
         shard_primary_of: promotion::shard_primary_of,
         has_failover_manager: promotion::has_failover_manager,
+        other_manager: promotion::check_no_other_sentinels,
         unsaved_role: promotion::unsaved_role,
         saved_as_primary: promotion::saved_as_master,
         stays_primary: promotion::stays_primary,

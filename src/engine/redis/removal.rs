@@ -9,11 +9,9 @@ use crate::engine::removal::check_no_followers;
 use crate::engine::shortage::SAFE_SIZE;
 use crate::engine::voting_group::is_majority;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{Known, Member, PodName, Role, Topology, is_at};
+use crate::model::{Known, Member, Objection, PodName, Role, Rule, Topology, Verdict, is_at};
 use crate::phrase::count;
-use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When,
-};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo, When};
 
 /// A sentinel finds replicas through the master every 10 s, and other sentinels through their hello messages every 2 s.
 const RESET_TIMEOUT: Timeout = Timeout::seconds(180);
@@ -33,12 +31,11 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     for probed in &remaining {
         match &probed.sentinel {
             None => {}
-            Some(Err(why)) => objections.push(Objection::new(
-                "sentinel",
-                ObjectionKind::Unknown,
-                format!("the sentinel of {} does not respond ({why})", probed.name()),
-                "every remaining sentinel must forget the member",
-            )),
+            Some(Err(why)) => objections.push(
+                Rule::Manager
+                    .unknown(format!("the sentinel of {} does not respond ({why})", probed.name()))
+                    .limit("every remaining sentinel must forget the member"),
+            ),
             Some(Ok(all)) => {
                 for monitored in all {
                     objections.extend(check_sentinel_quorum(monitored, probed, &removed_pods));
@@ -84,9 +81,11 @@ fn check_min_replicas(probed_pods: &[ProbedPod<'_>], removed_pods: &[&ProbedPod<
     let [ProbedPod { server: Ok(master), .. }] = masters.as_slice() else { return None };
     let rule = "the master must keep enough replicas to accept writes";
     Some(match min_replicas_violation(master, removed_pods)? {
-        Known::Value(why) => Objection::new("minReplicas", ObjectionKind::Permanent, why, rule)
+        Known::Value(why) => Rule::MinReplicas
+            .permanent(why)
+            .limit(rule)
             .hint("lower min-replicas-to-write first, or keep more replicas"),
-        Known::Unknown(why) => Objection::new("minReplicas", ObjectionKind::Unknown, why, rule),
+        Known::Unknown(why) => Rule::MinReplicas.unknown(why).limit(rule),
     })
 }
 
@@ -99,12 +98,7 @@ fn check_sentinel_quorum(
     let mut found = Vec::new();
     if monitored.failover_in_progress {
         let measured = format!("the sentinel of {} is running a failover of {}", probed.name(), monitored.name);
-        found.push(Objection::new(
-            "failover",
-            ObjectionKind::Transient,
-            measured,
-            "no member can be removed during a failover",
-        ));
+        found.push(Rule::Manager.transient(measured).limit("no member can be removed during a failover"));
     }
     let known = monitored.others.len() + 1;
     // Behind a proxy, sentinels list each other under other addresses.
@@ -121,12 +115,12 @@ fn check_sentinel_quorum(
             "lower the quorum (`{}`), or keep more sentinels",
             crate::phrase::command("SENTINEL SET {} quorum N", &[&monitored.name])
         );
-        found.push(Objection::new("sentinels", ObjectionKind::Permanent, measured, rule).hint(hint).allow("sentinels"));
+        found.push(Rule::Tolerance.permanent(measured).limit(rule).hint(hint));
     } else if removed_count > 0 && left < SAFE_SIZE {
         let measured = format!("{} of {known} would remain", count(left, "sentinel"));
         let rule =
             format!("with fewer than {SAFE_SIZE} sentinels, there is no failover when the pod of the master fails");
-        found.push(Objection::new("sentinels", ObjectionKind::Permanent, measured, rule).allow("sentinels"));
+        found.push(Rule::Tolerance.permanent(measured).limit(rule));
     }
     found
 }

@@ -1,12 +1,11 @@
 //! Whether a member can start with an empty or outdated volume without a loss of data.
 
 use super::removal::{check_no_cascade, replicating_check};
-
 use super::topology::{ProbedPod, is_cluster};
 use crate::engine::removal::no_resync;
 use crate::engine::{ProbeAnswers, Rebuild, RebuildRequest};
-use crate::model::{Member, PodName};
-use crate::plan::{Check, Objection};
+use crate::model::{Member, Objection, PodName};
+use crate::plan::Check;
 
 /// Plans the rebuild of a replica. Most templates make their first ordinal the master.
 pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {

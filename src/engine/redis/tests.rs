@@ -2,9 +2,10 @@ use super::ENGINE;
 use crate::engine::tests::{blockers_of, findings_of, probe_result, probe_stdout, read, recorded, roles};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{
-    Answer, Code, ContainerSpec, Known, Member, Pod, PodName, ProbeOutput, Role, Severity, Topology, Workload,
+    Answer, Code, ContainerSpec, Known, Member, Objection, ObjectionKind, Pod, PodName, ProbeOutput, Role, Severity,
+    Topology, Verdict, Workload,
 };
-use crate::plan::{EngineCheck, Verdict};
+use crate::plan::EngineCheck;
 
 /// The IP addresses of the recorded pods.
 const ADDRESSES: [(&str, &[&str]); 3] = [
@@ -72,7 +73,7 @@ fn removal(outputs: &[ProbeOutput], removed: &str) -> Removal {
 }
 
 fn objections(removal: &Removal) -> Vec<String> {
-    removal.objections.iter().map(|objection| format!("{}: {}", objection.code, objection.measured)).collect()
+    removal.objections.iter().map(|objection| format!("{}: {}", objection.rule.code(), objection.measured)).collect()
 }
 
 fn judge(set: &str, outputs: &[ProbeOutput], check: &EngineCheck) -> Verdict {
@@ -138,7 +139,7 @@ fn only_a_replica_without_unique_data_may_start_empty() {
         let probes = ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology };
         match super::resync::resynced_when(&probes, &member.into()) {
             Ok(check) => check.to_string(),
-            Err(objection) => format!("{}: {}", objection.code, objection.measured),
+            Err(objection) => format!("{}: {}", objection.rule.code(), objection.measured),
         }
     };
     assert_eq!(resync("healthy", "redis", &REDIS, "redis-2"), "redis-2 replicates from its master");
@@ -203,12 +204,14 @@ fn sentinels_that_cannot_run_a_failover_or_report_another_master_are_found() {
 fn every_remaining_sentinel_forgets_the_removed_member() {
     let outputs = answers("healthy", &NODE);
     let planned = removal(&outputs, "node-2");
-    assert_eq!(objections(&planned), ["sentinels: 2 sentinels of 3 would remain"]);
+    assert_eq!(objections(&planned), ["quorumKept: 2 sentinels of 3 would remain"]);
     let steps: Vec<_> = planned.after.iter().map(|step| step.effect.to_string()).collect();
     let forget = |pod: &str| format!("make the sentinel of {pod} forget node-2 (SENTINEL RESET mymaster)");
     assert_eq!(steps, [forget("node-0"), forget("node-1")]);
     let crate::plan::Check::Engine(check) = &planned.after[0].ensures[0] else { panic!("{planned:?}") };
-    let Verdict::NotYet { why, .. } = judge("node", &outputs, check) else {
+    let Verdict::Fails(Objection { kind: ObjectionKind::Transient, measured: why, .. }) =
+        judge("node", &outputs, check)
+    else {
         panic!("the check holds before the reset")
     };
     assert_eq!(why, "the sentinel of node-0 still lists node-2");
@@ -220,7 +223,7 @@ fn every_remaining_sentinel_forgets_the_removed_member() {
         unresponsive.replace_range(start + heading + 1..end, "");
     }
     let reset = [probe_stdout("node-0", "redis-sentinel", &unresponsive)];
-    assert!(matches!(judge("node", &reset, check), Verdict::NotYet { .. }));
+    assert!(judge("node", &reset, check).is(ObjectionKind::Transient));
     // With a quorum of 3, neither of two sentinels may be removed.
     let two = answers("healthy", &["node-0", "node-1"]);
     let two: Vec<_> = two
@@ -234,7 +237,7 @@ fn every_remaining_sentinel_forgets_the_removed_member() {
         })
         .collect();
     // In this recording, the sentinel of node-2 is down.
-    assert_eq!(objections(&removal(&two, "node-1")), ["sentinels: 1 sentinel of 3 would remain"]);
+    assert_eq!(objections(&removal(&two, "node-1")), ["quorumKept: 1 sentinel of 3 would remain"]);
 }
 
 #[test]
@@ -275,11 +278,11 @@ fn cluster_problems_are_found() {
         findings_of(&topology),
         [(Severity::Warning, Code::MemberDown, message), (Severity::Warning, Code::SingleCopy, single)]
     );
-    assert_eq!(blockers_of(&topology, "shard-4")[0], "nodeFails: shard-5 already marked as failing");
+    assert_eq!(blockers_of(&topology, "shard-4")[0], "memberDown: shard-5 already marked as failing");
     let topology = scene("unserved", &SHARD[..3]);
     let message = "statefulset/db has no master for 1 of 16384 slots, according to shard-0";
     assert_eq!(findings_of(&topology)[0], (Severity::Critical, Code::SlotsUnserved, message));
-    assert!(blockers_of(&topology, "shard-1")[0].starts_with("clusterDown: the cluster is down according to shard-0"));
+    assert!(blockers_of(&topology, "shard-1")[0].starts_with("health: the cluster is down according to shard-0"));
     // Without a majority the cluster is down, although every slot has a master.
     let lost = text("healthy", "shard-0").replace("cluster_state:ok", "cluster_state:fail");
     let topology = read(&ENGINE, &pods("shard"), &[probe_stdout("shard-0", "redis", &lost)]);
@@ -287,7 +290,7 @@ fn cluster_problems_are_found() {
     assert_eq!(findings_of(&topology)[0], (Severity::Critical, Code::SlotsUnserved, message));
     let topology = scene("moving", &SHARD[..2]);
     assert_eq!(findings_of(&topology)[0].1, Code::MembersChanging);
-    assert_eq!(blockers_of(&topology, "shard-1")[0], "slotsMoving: slots are being migrated to or from shard-0");
+    assert_eq!(blockers_of(&topology, "shard-1")[0], "dataMoving: slots are being migrated to or from shard-0");
 }
 
 #[test]
@@ -295,16 +298,19 @@ fn a_node_is_removed_only_without_slots_and_when_all_others_have_forgotten_it() 
     let outputs = answers("healthy", &SHARD);
     let planned = removal(&outputs, "shard-0");
     let reported = objections(&planned);
-    assert_eq!(reported[0], "slots: shard-0 is the master of 5461 slots with 0 keys");
-    assert_eq!(reported[1..], ["masters: 2 masters with slots would remain", "cascade: shard-0 has replicas: shard-4"]);
+    assert_eq!(reported[0], "settings: shard-0 is the master of 5461 slots with 0 keys");
+    assert_eq!(
+        reported[1..],
+        ["quorumKept: 2 masters with slots would remain", "cascade: shard-0 has replicas: shard-4"]
+    );
     let planned = removal(&outputs, "shard-5");
     assert_eq!(objections(&planned), ["lastCopy: master shard-1 would have no replica"]);
     let [step] = planned.before.as_slice() else { panic!("{planned:?}") };
     let [crate::plan::Check::Engine(left)] = step.ensures.as_slice() else { panic!("{step:?}") };
-    assert!(matches!(judge("shard", &outputs, left), Verdict::NotYet { .. }));
+    assert!(judge("shard", &outputs, left).is(ObjectionKind::Transient));
     let after = answers("left", &SHARD);
     assert_eq!(judge("shard", &after, left), Verdict::Holds);
-    assert!(matches!(judge("shard", &after[1..], left), Verdict::Unknown { .. }), "shard-0 did not respond");
+    assert!(judge("shard", &after[1..], left).is(ObjectionKind::Unknown), "shard-0 did not respond");
     // The node has been removed already: there are no objections and no steps.
     let topology = scene("left", &SHARD);
     assert_eq!(roles(&topology)[5], Some(Role::Detached));

@@ -15,12 +15,12 @@ use serde_json::Value;
 
 use super::answer::one_line;
 use super::fingerprint::Fingerprint;
-use super::peers::{self, Peer, PeerObjection};
+use super::peers::{self, Peer};
 use super::script::single_probe;
 use super::sections::Sections;
 use super::unserved::data_without_writes;
 use super::{Engine, RemovalMethod, Resync};
-use crate::model::{Known, Needs, Part, PartCopy, Pod, ProbeOutput, Topology, Workload};
+use crate::model::{Known, Needs, Objection, Part, PartCopy, Pod, ProbeOutput, Rule, Topology, Workload};
 use crate::phrase::{count, few};
 
 /// How a workload is recognised as RethinkDB.
@@ -229,10 +229,10 @@ impl Tables {
     }
 
     /// Objects if there are tables whose replicas are unknown.
-    fn check_available(&self) -> Option<PeerObjection> {
+    fn check_available(&self) -> Option<Objection> {
         let names: Vec<String> = self.status.iter().filter(|table| table.shards.is_none()).map(Status::label).collect();
         let why = || Known::Value(format!("{} not available: no replica responds", few(&names)));
-        (!names.is_empty()).then(|| ("unavailable", why()))
+        (!names.is_empty()).then(|| Rule::Health.for_now(why()))
     }
 }
 

@@ -14,10 +14,9 @@ use crate::engine::removal::{holds_if, none_remaining, one_per_run};
 use crate::engine::script::change_argv;
 use crate::engine::shortage::SAFE_SIZE;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::model::{Objection, Rule, Verdict};
 use crate::phrase::{count, few};
-use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, Objection, ObjectionKind, Operation, Step, Timeout, Undo, Verdict,
-};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Operation, Step, Timeout, Undo};
 
 /// Copying large tables takes hours.
 const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
@@ -49,7 +48,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         Err(why) => {
             let measured = format!("the tables on {pod} are unknown ({why})");
             let rule = "every table must have a replica on another server";
-            let objection = Objection::new("copies", ObjectionKind::Unknown, measured, rule);
+            let objection = Rule::CopyKept.unknown(measured).limit(rule);
             return Removal { objections: vec![objection], ..Removal::default() };
         }
     };
@@ -59,7 +58,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     if hosted.is_empty() && tables.server(pod).is_none() {
         let measured = format!("no server in the cluster has the name or host name {pod}");
         let rule = "its replicas must be known";
-        let objection = Objection::new("copies", ObjectionKind::Unknown, measured, rule);
+        let objection = Rule::CopyKept.unknown(measured).limit(rule);
         return Removal { objections: vec![objection], ..Removal::default() };
     }
     let check = |code, description: &str| {
@@ -145,7 +144,7 @@ fn objections(tables: &Tables, moves: &[Move<'_>], hosted: &[String]) -> Vec<Obj
     if !unready.is_empty() || moves.len() < hosted.len() {
         let which = if unready.is_empty() { hosted } else { &unready };
         let measured = format!("{} still backfilling or not available", few(which));
-        found.push(Objection::new("copies", ObjectionKind::Transient, measured, "all replicas must be ready"));
+        found.push(Rule::CopyKept.transient(measured).limit("all replicas must be ready"));
     }
     let tables_where = |predicate: fn(&ShardConfig, &ShardConfig) -> bool| -> Vec<String> {
         let predicate =
@@ -155,26 +154,14 @@ fn objections(tables: &Tables, moves: &[Move<'_>], hosted: &[String]) -> Vec<Obj
     let lost = tables_where(|_, after| after.voters().next().is_none());
     if !lost.is_empty() {
         let measured = format!("{} would be lost", few(&lost));
-        found.push(Objection::new(
-            "lastCopy",
-            ObjectionKind::Permanent,
-            measured,
-            "a remaining server must be able to take over its replica",
-        ));
+        found
+            .push(Rule::CopyKept.permanent(measured).limit("a remaining server must be able to take over its replica"));
     }
     let under_replicated =
         tables_where(|before, after| (1..before.voters().count().min(SAFE_SIZE)).contains(&after.voters().count()));
     if !under_replicated.is_empty() {
         let measured = format!("{} would have fewer than {SAFE_SIZE} replicas", few(&under_replicated));
-        found.push(
-            Objection::new(
-                "quorum",
-                ObjectionKind::Permanent,
-                measured,
-                "a table must survive the loss of one more server",
-            )
-            .allow("quorum"),
-        );
+        found.push(Rule::Tolerance.permanent(measured).limit("a table must survive the loss of one more server"));
     }
     found
 }

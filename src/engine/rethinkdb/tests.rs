@@ -83,11 +83,11 @@ fn with_an_unavailable_table_no_server_is_safe_to_stop() {
     let outputs = replace_in_outputs(&answers("healthy", 3), "{\"config\": [", &format!("{{\"config\": [{config}, "));
     let outputs = replace_in_outputs(&outputs, "\"status\": [{", &format!("\"status\": [{status}, {{"));
     let topology = read(&ENGINE, &pods(), &outputs);
-    assert_eq!(blockers_of(&topology, "s2"), ["unavailable: app.one not available: no replica responds"]);
+    assert_eq!(blockers_of(&topology, "s2"), ["health: app.one not available: no replica responds"]);
     let message = "statefulset/db accepts no writes to app.one";
     assert_eq!(findings_of(&topology), [(Severity::Critical, Code::DataUnserved, message)]);
     let refusals = removal_refusals(&ENGINE, &pods(), &outputs, "s3");
-    assert_eq!(refusals[0], "copies: app.one still backfilling or not available");
+    assert_eq!(refusals[0], "copyKept: app.one still backfilling or not available");
 }
 
 /// Removal of `s3` when only these servers remain.

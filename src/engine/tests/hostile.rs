@@ -13,10 +13,9 @@ use super::*;
 use crate::analyze::report::{Report, Row, Safe};
 use crate::analyze::tests::build::{TestCluster, labels, mk_claim, mk_endpoint, mk_node, mk_pod, mk_volume, now};
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, analyze};
-use crate::model::Snapshot;
+use crate::model::{Allow, Overrides, Snapshot};
 use crate::plan::{Plan, RunId};
-use crate::planner::scale_down;
-use crate::planner::{ALLOWED, AcceptedLoss, Promote, Refusal, ScaleDown, Situation, candidates, judge, promote};
+use crate::planner::{AcceptedLoss, Promote, Refusal, ScaleDown, Situation, candidates, judge, promote, scale_down};
 use crate::view::list::{Line, Namespaces};
 use crate::view::{self, Layout, Screen, Width, json, text};
 
@@ -214,21 +213,21 @@ pub(super) fn plans(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<Plan> {
 
 /// Makes all plans, with all overrides.
 fn plan_all(situation: &Situation<'_>, scene: &Scene) -> Vec<Result<Plan, Refusal>> {
-    let allowed: Vec<String> = ALLOWED.iter().map(|(word, _)| (*word).to_owned()).collect();
+    let overrides = Overrides::Given(<Allow as clap::ValueEnum>::value_variants().to_vec());
     let id = || RunId("one".to_owned());
     let to = u32::try_from(scene.pods.len() - 1).expect("few");
     let fewer = ScaleDown {
         to,
         to_zero: true,
         delete_pvcs: false,
-        allowed: allowed.clone(),
+        overrides: overrides.clone(),
         step_timeout: None,
         throttle: None,
     };
     let mut plans = vec![scale_down(situation, &fewer, id(), now())];
     let member = scene.pods.last().expect("a pod").name();
     for failover in [None, Some(AcceptedLoss::Any)] {
-        let request = Promote { allowed: allowed.clone(), failover, ..Promote::default() };
+        let request = Promote { overrides: overrides.clone(), failover, ..Promote::default() };
         plans.push(promote(situation, &member, &request, id(), now()));
         plans.extend(candidates(situation, &request).err().map(Err));
     }

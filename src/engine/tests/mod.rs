@@ -12,8 +12,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::*;
-use crate::model::{Answer, Code, ContainerSpec, Known, Role, Severity};
-use crate::plan::{Check, Objection};
+use crate::model::{Answer, Code, ContainerSpec, Known, Objection, Role, Rule, Severity};
+use crate::plan::Check;
 
 /// Reads a file with recorded output.
 pub(super) fn recorded(path: &str) -> String {
@@ -66,9 +66,8 @@ pub(super) fn recorded_outputs(server: &str, scene: &str, pod: &str) -> Vec<Prob
 /// The reasons not to take a member down: `code: why`, or `code? why` if a value is unknown.
 pub(super) fn blockers_of(topology: &Topology, pod: &str) -> Vec<String> {
     let of = blockers(topology, &pod.into()).into_iter();
-    let describe = of.map(|objection| match &objection.why {
-        Known::Value(why) => format!("{}: {why}", objection.code),
-        Known::Unknown(why) => format!("{}? {why}", objection.code),
+    let describe = of.map(|objection| {
+        format!("{}{} {}", objection.rule, if objection.is_unknown() { "?" } else { ":" }, objection.measured)
     });
     describe.collect()
 }
@@ -158,13 +157,13 @@ pub(super) fn judge(engine: &Engine, pods: &[Pod], outputs: &[ProbeOutput], chec
 pub(super) fn why(verdict: Verdict) -> String {
     match verdict {
         Verdict::Holds => String::new(),
-        Verdict::NotYet { why, .. } | Verdict::Unknown { why } | Verdict::Broken { why } => why,
+        Verdict::Fails(Objection { measured: why, .. }) => why,
     }
 }
 
 /// The reasons not to remove a member: `code: measured (rule)`.
 pub(super) fn objection_texts(removal: &Removal) -> Vec<String> {
-    let describe = |one: &Objection| format!("{}: {} ({})", one.code, one.measured, one.rule);
+    let describe = |one: &Objection| format!("{}: {} ({})", one.rule.code(), one.measured, one.rule);
     removal.objections.iter().map(describe).collect()
 }
 
@@ -194,7 +193,7 @@ pub(super) fn role_names(topology: &Topology) -> Vec<&'static str> {
 pub(super) fn removal_refusals(engine: &Engine, pods: &[Pod], outputs: &[ProbeOutput], removed: &str) -> Vec<String> {
     let remaining: Vec<&str> = pods.iter().map(|pod| pod.meta.name.as_str()).filter(|name| *name != removed).collect();
     let removal = removal(engine, pods, outputs, removed, &remaining);
-    removal.objections.iter().map(|one| format!("{}: {}", one.code, one.measured)).collect()
+    removal.objections.iter().map(|one| format!("{}: {}", one.rule.code(), one.measured)).collect()
 }
 
 #[test]
@@ -413,8 +412,8 @@ fn servers_are_distinguished_from_tools_by_their_images() {
     }
 }
 
-/// Applies `--allow primary-running`: in most recordings, the replicas are connected.
+/// Applies `--allow data-loss`: in most recordings, the replicas are connected.
 pub(super) fn allow_running(mut promotion: Promotion) -> Promotion {
-    promotion.objections.retain(|objection| objection.allow != Some("primary-running"));
+    promotion.objections.retain(|objection| objection.rule != Rule::PrimaryRunning);
     promotion
 }

@@ -11,10 +11,10 @@ use super::RemovalRequest;
 use super::removal::{last_pod, other_cluster};
 use super::shortage::{check_quorum, check_remaining_voters};
 use crate::model::{
-    self, Code, CopyState, Finding, Known, Member, Part, PartCopy, Pod, PodName, Role, Severity, Topology, Workload,
+    Code, CopyState, Finding, Known, Member, Objection, Part, PartCopy, Pod, PodName, Role, Rule, Severity, Topology,
+    Workload,
 };
 use crate::phrase::{count, list};
-use crate::plan::{Objection, ObjectionKind};
 
 /// Whether `part` of the voters are a majority.
 pub(super) fn is_majority(part: usize, voters: usize) -> bool {
@@ -270,25 +270,21 @@ impl<'a> VotingGroup<'a> {
     }
 
     /// The reasons not to take down a member that is not known to be in the cluster.
-    fn objections(&self) -> Vec<model::MemberBlocker> {
+    fn objections(&self) -> Vec<Objection> {
         // A member that did not respond has an unknown role, which is an objection already.
         let responding = self.reports.iter().filter(|report| report.role.is_ok());
         let judge = |report: &MemberReport<'_>| match self.membership(report) {
             Known::Unknown(_) if report.role == Ok(RaftRole::NoLeader) => {
-                Some(("quorum", Known::Value("it has no leader".to_owned())))
+                Some(Rule::Quorum.transient("it has no leader".to_owned()))
             }
-            Known::Unknown(why) => Some(("quorum", Known::unknown(format!("its vote is unknown ({why})")))),
-            Known::Value(Membership::Listed(_)) => self.several_leaders().map(|why| ("clusters", Known::Value(why))),
+            Known::Unknown(why) => Some(Rule::Quorum.unknown(format!("its vote is unknown ({why})"))),
+            Known::Value(Membership::Listed(_)) => self.several_leaders().map(|why| Rule::Clusters.transient(why)),
             Known::Value(Membership::Removed) => None,
             Known::Value(Membership::OtherCluster) => {
-                Some(("clusters", Known::Value("it is not in the cluster of the other members".to_owned())))
+                Some(Rule::Clusters.transient("it is not in the cluster of the other members".to_owned()))
             }
         };
-        let to_blocker = |report: &MemberReport<'_>| {
-            let (code, why) = judge(report)?;
-            Some(model::MemberBlocker { pod: report.pod.name(), code, why })
-        };
-        responding.filter_map(to_blocker).collect()
+        responding.filter_map(|report| Some(judge(report)?.about(report.pod.name()))).collect()
     }
 
     /// The number of voters that remain after a removal, including those of other StatefulSets.
@@ -298,16 +294,10 @@ impl<'a> VotingGroup<'a> {
 
     /// The reasons not to remove a member: the remaining voters need a quorum among themselves.
     pub(super) fn removal_objections(&self, request: &RemovalRequest<'_>) -> Vec<Objection> {
-        let rule = "a majority of the remaining voters must be up";
         let own =
             self.report(&request.name).map_or_else(|| Known::unknown("pod not found"), |own| self.membership(own));
         if let (Known::Value(Membership::Listed(_)), Some(measured)) = (&own, self.several_leaders()) {
-            return vec![Objection::new(
-                "clusters",
-                ObjectionKind::Transient,
-                measured,
-                "the members must be one cluster",
-            )];
+            return vec![Rule::Clusters.transient(measured).limit("the members must be one cluster")];
         }
         match own {
             Known::Value(Membership::Listed(member)) if member.is_voter => {}
@@ -315,12 +305,12 @@ impl<'a> VotingGroup<'a> {
             Known::Value(Membership::OtherCluster) => return vec![other_cluster(&request.name)],
             Known::Unknown(why) => {
                 let measured = format!("the vote of {} is unknown ({why})", request.name);
-                return vec![Objection::new("quorum", ObjectionKind::Unknown, measured, rule)];
+                return vec![Rule::QuorumKept.unknown(measured)];
             }
         }
         if self.count_remaining_voters(request) == 0 {
             let rule = "the last voter cannot be removed: all data would be lost";
-            return vec![Objection::new("quorum", ObjectionKind::Permanent, "no voter would remain", rule)];
+            return vec![Rule::QuorumKept.permanent("no voter would remain").limit(rule)];
         }
         last_pod(request).map_or_else(|| check_remaining_voters(&self.voters(), request), |objection| vec![objection])
     }
@@ -328,7 +318,7 @@ impl<'a> VotingGroup<'a> {
     /// The reasons not to remove a member whose pod is deleted first: until it is removed, it counts as a voter that is down.
     pub(super) fn removal_objections_after_stop(&self, request: &RemovalRequest<'_>) -> Vec<Objection> {
         let (voters, mut objections) = (self.voters(), self.removal_objections(request));
-        if voters.is_on(&request.name) && objections.iter().all(|one| one.allow.is_some()) {
+        if voters.is_on(&request.name) && objections.iter().all(|one| one.can_be_overridden()) {
             let rule = "the other voters need a quorum to remove a member whose pod is deleted";
             objections.extend(check_quorum(&voters, |pod| *pod == request.name, rule));
         }

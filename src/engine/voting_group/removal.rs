@@ -2,11 +2,9 @@
 
 use super::{VotingGroup, VotingMember};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{Pod, ProbeOutput};
+use crate::model::{Pod, ProbeOutput, Rule, Verdict};
 use crate::phrase::count;
-use crate::plan::{
-    Check, Effect, EngineCheck, Objection, ObjectionKind, Operation, Step, Timeout, Undo, Verdict, When,
-};
+use crate::plan::{Check, Effect, EngineCheck, Operation, Step, Timeout, Undo, When};
 
 /// Removing a member whose pod is deleted takes no time.
 const TIMEOUT: Timeout = Timeout::seconds(60);
@@ -36,7 +34,7 @@ impl VoterRemoval {
         let left = group.count_remaining_voters(request);
         objections.extend((left < 2).then(|| {
             let rule = "at least two servers must remain: a single one cannot remove the other";
-            Objection::new("voters", ObjectionKind::Permanent, format!("{} would remain", count(left, "server")), rule)
+            Rule::QuorumKept.permanent(format!("{} would remain", count(left, "server"))).limit(rule)
         }));
         let member = group.report(&request.name).and_then(|own| group.member_of(own.pod));
         let after = member.zip(request.any_remaining_pod()).map(|(member, (pod, container))| {

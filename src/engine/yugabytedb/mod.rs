@@ -11,10 +11,10 @@ mod universe;
 pub(super) use removal::OPERATIONS;
 
 use super::fingerprint::Fingerprint;
-use super::peers::{self, Peer, PeerObjection};
+use super::peers::{self, Peer};
 use super::script::single_probe;
 use super::{Engine, RemovalMethod, Resync};
-use crate::model::{Known, Part, PartCopy, Pod, ProbeOutput, Topology, Workload};
+use crate::model::{Objection, Part, PartCopy, Pod, ProbeOutput, Rule, Topology, Workload};
 use crate::phrase::{count, few};
 use universe::{ListedServer, Universe};
 
@@ -118,23 +118,23 @@ fn tablets_of(pod: &Pod, universe: &Universe<'_>) -> Option<Part> {
 }
 
 /// Objections against stopping a tablet server: every tablet needs a majority of its replicas, so all others must be available.
-fn server_objections(own: &ListedServer<'_>, universe: &Universe<'_>) -> Vec<PeerObjection> {
+fn server_objections(own: &ListedServer<'_>, universe: &Universe<'_>) -> Vec<Objection> {
     let mut found = Vec::new();
     if let Err(why) = &universe.replication_factor {
-        found.push(("quorum", Known::unknown(format!("the replication factor is unknown ({why})"))));
+        found.push(Rule::Quorum.unknown(format!("the replication factor is unknown ({why})")));
     }
     match &universe.under_replicated {
         Ok(0) => return found,
-        Ok(some) => found.push(("tablets", Known::Value(format!("{} too few replicas", tablets_have(*some))))),
+        Ok(some) => found.push(Rule::CopyKept.transient(format!("{} too few replicas", tablets_have(*some)))),
         // A server that was removed stays in the list as dead, which does not matter when no tablet lacks a replica.
         Err(why) => {
             let servers = universe.servers.iter().flatten();
             let dead: Vec<&str> =
                 servers.filter(|row| !row.is_alive() && row.uuid != own.uuid).map(|row| row.address).collect();
             found.push(if dead.is_empty() {
-                ("tablets", Known::unknown(format!("it is unknown whether tablets have too few replicas ({why})")))
+                Rule::CopyKept.unknown(format!("it is unknown whether tablets have too few replicas ({why})"))
             } else {
-                ("memberDown", Known::Value(format!("{} not alive", few(&dead))))
+                Rule::MemberDown.transient(format!("{} not alive", few(&dead)))
             });
         }
     }

@@ -7,11 +7,9 @@ use crate::engine::operation::operations;
 use crate::engine::removal::{current_objections, holds_if, last_pod, none_remaining};
 use crate::engine::script::change_argv;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{ContainerName, Known, Pod};
+use crate::model::{ContainerName, Known, Objection, Pod, Rule, Verdict};
 use crate::phrase::count;
-use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When,
-};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo, When};
 
 /// Moving the tablets of a large server takes hours.
 const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
@@ -27,7 +25,7 @@ operations! {
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     let refused = |objection| Removal { objections: vec![objection], ..Removal::default() };
-    let unknown = |why: &str| request.refuse_unknown("universe", why, "the state of the universe must be known");
+    let unknown = |why: &str| request.refuse_unknown(why, "the state of the universe must be known");
     let Some(pod) = answers.pods.iter().find(|pod| pod.meta.name == request.name.0) else {
         return unknown("pod not found");
     };
@@ -61,13 +59,10 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 }
 
 fn master_objection(pod: &Pod) -> Objection {
-    Objection::new(
-        "master",
-        ObjectionKind::Permanent,
-        format!("{} is a master", pod.meta.name),
-        "the number of masters must match the replication factor and the master list of every server",
-    )
-    .hint("change replicas.master of the chart, and the master list with `yb-admin change_master_config`")
+    Rule::PrimaryKept
+        .permanent(format!("{} is a master", pod.meta.name))
+        .limit("the number of masters must match the replication factor and the master list of every server")
+        .hint("change replicas.master of the chart, and the master list with `yb-admin change_master_config`")
 }
 
 fn objections(
@@ -78,31 +73,27 @@ fn objections(
 ) -> Vec<Objection> {
     let requirement = "the universe must be healthy before a server is removed";
     let mut found: Vec<Objection> =
-        current_objections(answers, request, requirement, |one| one.code != "quorum").collect();
+        current_objections(answers, request, requirement, |one| one.rule != Rule::Quorum).collect();
     let is_being_removed =
         |row: &ListedServer<'_>| answers.pods.iter().any(|pod| !request.remains(pod) && belongs_to(row, pod));
     let remaining = universe.servers.iter().flatten().filter(|row| row.is_alive() && !is_being_removed(row)).count();
     match &universe.replication_factor {
-        Ok(replication_factor) if remaining < *replication_factor => found.push(Objection::new(
-            "copies",
-            ObjectionKind::Permanent,
-            format!("{} would remain", count(remaining, "tablet server")),
-            format!("every tablet needs {replication_factor} replicas, each on its own server"),
-        )),
+        Ok(replication_factor) if remaining < *replication_factor => found.push(
+            Rule::CopyKept
+                .permanent(format!("{} would remain", count(remaining, "tablet server")))
+                .limit(format!("every tablet needs {replication_factor} replicas, each on its own server")),
+        ),
         Ok(_) => {}
         Err(why) => {
             let measured = format!("the replication factor is unknown ({why})");
-            found.push(Objection::new("copies", ObjectionKind::Unknown, measured, requirement));
+            found.push(Rule::CopyKept.unknown(measured).limit(requirement));
         }
     }
     let others = universe.blacklist.iter().flatten().filter(|address| *address != own.address).count();
     if others > 0 {
         let measured = format!("{} already blacklisted", count(others, "other server"));
         let hint = "`yb-admin get_universe_config` lists them; `yb-admin change_blacklist REMOVE` removes them";
-        found.push(
-            Objection::new("exclusion", ObjectionKind::Permanent, measured, "only one server can be removed at a time")
-                .hint(hint),
-        );
+        found.push(Rule::Allocation.permanent(measured).limit("only one server can be removed at a time").hint(hint));
     }
     found
 }

@@ -3,8 +3,8 @@ use crate::engine::ProbeAnswers;
 use crate::engine::tests::{
     blockers_of, pod, probe_stdout, read, removal, removal_refusals, replace_in_outputs, role_names, scene,
 };
-use crate::model::{Known, Pod, ProbeOutput, Topology};
-use crate::plan::{EngineCheck, Verdict};
+use crate::model::{Known, Objection, ObjectionKind, Pod, ProbeOutput, Topology, Verdict};
+use crate::plan::EngineCheck;
 
 /// Pods with the addresses of the documented output: `10.60.N.TAIL`.
 fn pods(name: &str, tail: u8, number: usize) -> Vec<Pod> {
@@ -73,7 +73,7 @@ fn tables_of_older_releases_are_parsed() {
     ];
     assert_eq!(
         blockers_of(&read(&ENGINE, &servers(3), &answers(&servers(3), &old)), "yb-tserver-0"),
-        ["tablets? it is unknown whether tablets have too few replicas (no response for health)"]
+        ["copyKept? it is unknown whether tablets have too few replicas (no response for health)"]
     );
     let lost = [("masters", "list_all_masters-one-down-unknown-uuid")];
     let masters = pods("yb-master", 11, 3);
@@ -83,7 +83,7 @@ fn tables_of_older_releases_are_parsed() {
     assert_eq!(
         blockers_of(&topology, "yb-master-0"),
         [
-            "memberUnknown? it is unknown whether yb-master-2 is up (no response for servers)",
+            "unresponsive? it is unknown whether yb-master-2 is up (no response for servers)",
             "quorum: 1 of 3 masters would remain; a quorum needs 2",
         ]
     );
@@ -93,7 +93,7 @@ fn tables_of_older_releases_are_parsed() {
 fn with_one_server_down_no_other_is_safe_to_stop() {
     let topology = read(&ENGINE, &servers(3), &answers(&servers(3), DOWN));
     assert_eq!((role_names(&topology)[2], shown(&topology)[2]), ("detached", Some("DEAD")));
-    assert_eq!(blockers_of(&topology, "yb-tserver-0"), ["tablets: 5 tablets have too few replicas"]);
+    assert_eq!(blockers_of(&topology, "yb-tserver-0"), ["copyKept: 5 tablets have too few replicas"]);
     // Without the number of under-replicated tablets, any dead server in the list counts.
     let topology = read(&ENGINE, &servers(3), &answers(&servers(3), &DOWN[..3]));
     assert_eq!(blockers_of(&topology, "yb-tserver-0"), ["memberDown: 10.60.3.21:9100 not alive"]);
@@ -104,10 +104,10 @@ fn masters_are_not_removed_and_tablet_servers_not_below_the_replication_factor()
     let masters = pods("yb-master", 11, 3);
     assert_eq!(
         removal_refusals(&ENGINE, &masters, &answers(&masters, HEALTHY), "yb-master-2"),
-        ["master: yb-master-2 is a master"]
+        ["primaryKept: yb-master-2 is a master"]
     );
     let messages = removal_refusals(&ENGINE, &servers(3), &answers(&servers(3), HEALTHY), "yb-tserver-2");
-    assert_eq!(messages, ["copies: 2 tablet servers would remain"]);
+    assert_eq!(messages, ["copyKept: 2 tablet servers would remain"]);
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn a_tablet_server_is_blacklisted_until_its_pod_is_deleted() {
     assert_eq!(descriptions(&plan.after), ["remove yb-tserver-3 from the blacklist"]);
     // Only one server can be blacklisted at a time.
     let messages = removal_refusals(&ENGINE, &pods, &answers(&pods, DRAINING), "yb-tserver-3");
-    assert_eq!(messages, ["exclusion: 1 other server already blacklisted"]);
+    assert_eq!(messages, ["allocation: 1 other server already blacklisted"]);
 }
 
 #[test]
@@ -137,13 +137,17 @@ fn remaining_tablets_are_counted_by_the_server_itself() {
         ENGINE.judge(&check, &ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology })
     };
     assert_eq!(judge("blacklisted", &outputs), Verdict::Holds);
-    assert!(matches!(judge("not-blacklisted", &outputs), Verdict::NotYet { .. }));
-    assert!(matches!(judge("dead", &outputs), Verdict::NotYet { .. }));
-    let Verdict::NotYet { why, measure: Some(_) } = judge("empty", &outputs) else { panic!("nothing measured") };
+    assert!(judge("not-blacklisted", &outputs).is(ObjectionKind::Transient));
+    assert!(judge("dead", &outputs).is(ObjectionKind::Transient));
+    let Verdict::Fails(Objection { kind: ObjectionKind::Transient, measured: why, measure: Some(_), .. }) =
+        judge("empty", &outputs)
+    else {
+        panic!("nothing measured")
+    };
     assert_eq!(why, "2 tablets still on yb-tserver-2");
     assert_eq!(judge("empty", &replace_in_outputs(&outputs, "0123456789abcdef0123456789abcdef", "-")), Verdict::Holds);
-    assert!(matches!(judge("empty", &[]), Verdict::Unknown { .. }));
-    assert!(matches!(judge("dead", &[]), Verdict::Unknown { .. }));
+    assert!(judge("empty", &[]).is(ObjectionKind::Unknown));
+    assert!(judge("dead", &[]).is(ObjectionKind::Unknown));
 }
 
 #[cfg(target_os = "linux")]

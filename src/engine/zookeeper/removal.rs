@@ -8,10 +8,8 @@ use crate::engine::operation::operations;
 use crate::engine::script::change_argv;
 use crate::engine::voting_group::VotingMember;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{ContainerName, Pod};
-use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When,
-};
+use crate::model::{ContainerName, Objection, Pod, Rule, Verdict};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo, When};
 
 /// A new configuration waits until a majority of its servers is in sync, and a leader that is removed is replaced first.
 const TIMEOUT: Timeout = Timeout::seconds(120);
@@ -35,7 +33,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
     let group = voting_group(&probed_pods);
     if let Some(why) = hidden_vote(&probed_pods, &request.name) {
-        return request.refuse_unknown("quorum", why, "a majority of the remaining voters must be up");
+        return request.refuse_unknown(why, "a majority of the remaining voters must be up");
     }
     let mut objections = group.removal_objections(request);
     let own = group.report(&request.name);
@@ -48,7 +46,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let voters = group.count_remaining_voters(request);
     objections.extend((0 < voters && voters < MIN_VOTERS && member.is_voter).then(|| {
         let rule = format!("ZooKeeper needs at least {MIN_VOTERS} voters to reconfigure");
-        Objection::new("voters", ObjectionKind::Permanent, format!("{voters} voter would remain"), rule)
+        Rule::QuorumKept.permanent(format!("{voters} voter would remain")).limit(rule)
     }));
     let address = servers.iter().find_map(|server| server.listed.as_ref().ok()?.get(&member.id));
     let step = request
@@ -59,7 +57,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 
 fn reconfig_disabled() -> Objection {
     let rule = "removing a server needs dynamic reconfiguration (reconfigEnabled=true)";
-    Objection::new("reconfig", ObjectionKind::Permanent, "the server list cannot change at runtime", rule).hint(
+    Rule::Settings.permanent("the server list cannot change at runtime").limit(rule).hint(
         "remove it from the server list of every server and restart them with the smaller ensemble (ZOO_SERVERS, or \
          the chart's value), or set reconfigEnabled=true first",
     )

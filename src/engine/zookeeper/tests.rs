@@ -4,8 +4,8 @@ use crate::engine::tests::{
     roles, shown_states, without_pod,
 };
 use crate::engine::{ProbeAnswers, Removal, recognise};
-use crate::model::{Answer, Code, ContainerSpec, Known, ProbeOutput, Role, Severity, Topology, Workload};
-use crate::plan::{Check, Effect, EngineCheck, Undo, Verdict};
+use crate::model::{Answer, Code, ContainerSpec, Known, ProbeOutput, Role, Severity, Topology, Verdict, Workload};
+use crate::plan::{Check, Effect, EngineCheck, Undo};
 
 const THREE: [&str; 3] = ["zk-0", "zk-1", "zk-2"];
 
@@ -130,7 +130,7 @@ fn a_server_is_removed_and_added_again_by_reconfiguration() {
 fn without_dynamic_reconfiguration_no_server_is_removed() {
     let removal = plan_removal("static");
     assert!(
-        objection_texts(&removal).iter().any(|message| message.starts_with("reconfig: the server list cannot change"))
+        objection_texts(&removal).iter().any(|message| message.starts_with("settings: the server list cannot change"))
     );
     let hint = removal.objections.iter().find_map(|one| one.hint.as_deref());
     assert!(hint.is_some_and(|text| text.contains("ZOO_SERVERS")));
@@ -139,7 +139,7 @@ fn without_dynamic_reconfiguration_no_server_is_removed() {
 #[test]
 fn the_last_two_voters_are_not_removed() {
     let removal = removal(&ENGINE, &THREE.map(pod), &answers("healthy", &THREE), "zk-2", &["zk-0"]);
-    assert!(objection_texts(&removal).iter().any(|message| message.starts_with("voters: 1 voter would remain")));
+    assert!(objection_texts(&removal).iter().any(|message| message.starts_with("quorumKept: 1 voter would remain")));
 }
 
 #[test]

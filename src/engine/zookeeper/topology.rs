@@ -6,7 +6,7 @@ use super::server::{ID, Server, host, is_voter};
 use crate::engine::addition::separate_cluster;
 use crate::engine::answer::common_value;
 use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember};
-use crate::model::{Known, MemberBlocker, Pod, PodName, ProbeOutput, Sessions, Topology, Workload};
+use crate::model::{Known, Pod, PodName, ProbeOutput, Rule, Sessions, Topology, Workload};
 
 /// ZooKeeper's terms for the roles.
 const ROLE_NAMES: RoleNames = RoleNames {
@@ -72,7 +72,7 @@ pub(super) fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput])
     let (probed_pods, mut topology) = (ProbedPod::all(pods, outputs), topology(workload, pods, outputs));
     topology.objections.extend(pods.iter().filter_map(|pod| {
         let why = Known::unknown(hidden_vote(&probed_pods, &pod.name())?);
-        Some(MemberBlocker { pod: pod.name(), code: "quorum", why })
+        Some(Rule::Quorum.for_now(why).about(pod.name()))
     }));
     topology
 }

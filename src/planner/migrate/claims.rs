@@ -1,9 +1,8 @@
 //! Reasons not to migrate a PVC and its PV.
 
 use super::{MemberVolume, MemberVolumes};
-use crate::model::{ClaimReference, Expansion, HELPER_LABEL, Volume};
+use crate::model::{ClaimReference, Expansion, HELPER_LABEL, Objection, Rule, Volume};
 use crate::phrase::list;
-use crate::plan::{Objection, ObjectionKind};
 use crate::planner::Situation;
 
 /// The finalizer that Kubernetes removes once no pod uses a PVC.
@@ -26,27 +25,15 @@ pub(super) fn objections(
     objections
 }
 
-fn permanent_objection(code: &'static str, measured: String, rule: &str) -> Objection {
-    Objection::new(code, ObjectionKind::Permanent, measured, rule)
-}
-
 fn check_bound(member_volume: &MemberVolume<'_>) -> Vec<Objection> {
     let (claim, volume) = (member_volume.claim, member_volume.volume);
     let mut objections = Vec::new();
     if claim.phase != "Bound" || claim.meta.deleting.is_some() {
         let state = if claim.meta.deleting.is_some() { "terminating" } else { &claim.phase };
-        objections.push(permanent_objection(
-            "claim",
-            format!("pvc/{} is {state}", claim.meta.name),
-            "the PVC must be Bound",
-        ));
+        objections.push(Rule::Claim.permanent(format!("pvc/{} is {state}", claim.meta.name)));
     }
     if volume.phase != "Bound" {
-        objections.push(permanent_objection(
-            "volume",
-            format!("pv/{} is {}", volume.meta.name, volume.phase),
-            "the PV must be Bound",
-        ));
+        objections.push(Rule::Volume.permanent(format!("pv/{} is {}", volume.meta.name, volume.phase)));
     }
     objections
 }
@@ -65,43 +52,35 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
     for other in situation.snapshot.volumes.iter().filter(is_reserved) {
         let measured = format!("pv/{} is reserved for pvc/{name}", other.meta.name);
         let objection =
-            permanent_objection("volume", measured, "the new PVC could bind to this PV, whose data is out of date");
+            Rule::Volume.permanent(measured).limit("the new PVC could bind to this PV, whose data is out of date");
         objections.push(objection.hint("if it belongs to an abandoned migration, `status` shows how to release it"));
     }
     if claim.volume_mode == "Block" {
-        objections.push(permanent_objection(
-            "block",
-            format!("pvc/{name} is a block device"),
-            "only file systems can be copied",
-        ));
+        objections.push(
+            Rule::Unsupported
+                .permanent(format!("pvc/{name} is a block device"))
+                .limit("only file systems can be copied"),
+        );
     }
     if claim.access_modes.iter().any(|mode| mode == "ReadWriteOncePod") {
         let rule = "a second pod must read the volume while the member runs";
-        objections.push(permanent_objection("accessMode", format!("pvc/{name} is ReadWriteOncePod"), rule));
+        objections.push(Rule::Unsupported.permanent(format!("pvc/{name} is ReadWriteOncePod")).limit(rule));
     }
     if let Some(condition) = claim
         .conditions
         .iter()
         .find(|condition| condition.status == "True" && !matches!(claim.expansion(), Expansion::Infeasible(_)))
     {
-        objections.push(permanent_objection(
-            "resize",
-            format!("pvc/{name} has condition {}", condition.kind),
-            "the PVC must not be resizing",
-        ));
+        objections.push(Rule::Resize.permanent(format!("pvc/{name} has condition {}", condition.kind)));
     }
     let finalizers: Vec<&String> = claim.meta.finalizers.iter().filter(|one| *one != PVC_PROTECTION).collect();
     if !finalizers.is_empty() {
-        let rule = "the PVC is deleted and created again, and the member is down until its finalizers are removed";
-        objections.push(
-            permanent_objection("finalizer", format!("pvc/{name} has the finalizer {}", list(&finalizers)), rule)
-                .allow("finalizer"),
-        );
+        objections.push(Rule::Finalizer.permanent(format!("pvc/{name} has the finalizer {}", list(&finalizers))));
     }
     let template = situation.workload.claim_templates.iter().find(|template| template.name == volume.template);
     if template.is_some_and(|template| template.has_source) {
         let measured = format!("the template of pvc/{name} has a data source");
-        objections.push(permanent_objection("dataSource", measured, "the new volume must start empty"));
+        objections.push(Rule::Unsupported.permanent(measured).limit("the new volume must start empty"));
     }
     objections
 }
@@ -115,13 +94,12 @@ fn check_class(situation: &Situation<'_>, member: &MemberVolumes<'_>, volume: &M
             None => format!("pvc/{} has no StorageClass", volume.claim.meta.name),
         };
         let names: Vec<&String> = classes.iter().map(|class| &class.meta.name).collect();
-        let objection =
-            permanent_objection("class", measured, "the StorageClass is needed to provision the new volume");
+        let objection = Rule::Class.permanent(measured);
         return Some(objection.hint(format!("the classes are {}", list(&names))));
     };
     let measured = format!("StorageClass {} has volumeBindingMode Immediate", class.meta.name);
     let rule = "the new volume must be provisioned on the node of its pod (WaitForFirstConsumer)";
-    (!class.waits_for_consumer && !member.needs_gate()).then(|| permanent_objection("class", measured, rule))
+    (!class.waits_for_consumer && !member.needs_gate()).then(|| Rule::Class.permanent(measured).limit(rule))
 }
 
 /// Reasons not to reattach a volume.
@@ -129,7 +107,7 @@ fn check_reattachable(volume: &MemberVolume<'_>) -> Option<Objection> {
     // A hostPath PV without node affinity can be mounted on any node, but its data exists only on the current node.
     (volume.volume.source == "hostPath").then(|| {
         let measured = format!("pv/{} is a hostPath directory", volume.volume.meta.name);
-        permanent_objection("hostPath", measured, "its data would stay on the old node")
+        Rule::Volume.permanent(measured).limit("its data would stay on the old node")
     })
 }
 
@@ -147,5 +125,5 @@ fn check_not_shared(
     });
     let others: Vec<String> = others.map(|pod| pod.meta.name.clone()).collect();
     let measured = || format!("pvc/{name} is also used by {}", others.join(", "));
-    (!others.is_empty()).then(|| permanent_objection("shared", measured(), "only one pod may use the volume"))
+    (!others.is_empty()).then(|| Rule::Claim.permanent(measured()).limit("only one pod may use the volume"))
 }

@@ -5,11 +5,11 @@ use super::{
     MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, evict, reattach_notes, restart_notes,
     stays_cordoned_note,
 };
-use crate::model::{Node, NodeName};
+use crate::model::{Node, NodeName, Objection, Rule};
 use crate::phrase::{bytes, kubectl, quantity};
 use crate::plan::{
-    AppliedWhen, Check, Effect, NewVolume, ObjectRef, Objection, ObjectionKind, RelocatedClaim, Relocation,
-    RelocationNode, Reversal, Stage, Step, Timeout, Undo, When, WritePause,
+    AppliedWhen, Check, Effect, NewVolume, ObjectRef, RelocatedClaim, Relocation, RelocationNode, Reversal, Stage,
+    Step, Timeout, Undo, When, WritePause,
 };
 use crate::planner::Situation;
 
@@ -52,12 +52,8 @@ pub(super) fn objections(member: &MemberVolumes<'_>, target: &Node) -> Vec<Objec
         if !architecture.is_some_and(|word| matches!(word.as_str(), "amd64" | "arm64")) {
             let measured =
                 format!("{side} node {name} has architecture {}", architecture.map_or("unknown", |word| word));
-            objections.push(Objection::new(
-                "architecture",
-                ObjectionKind::Permanent,
-                measured,
-                "volumes can be copied only on amd64 and arm64",
-            ));
+            objections
+                .push(Rule::Unsupported.permanent(measured).limit("volumes can be copied only on amd64 and arm64"));
         }
     }
     objections
@@ -93,7 +89,7 @@ pub(super) fn build_relocation(
     });
     let empty = request.strategy == Strategy::Rebuild;
     // Replicas of other engines refuse to follow a primary that has started empty.
-    let resyncs = empty || situation.engine.name == "redis" && situation.has_manual_roles();
+    let resyncs = empty || situation.engine.name == "redis" && situation.topology.has_manual_roles();
     let sources = source_claims(situation, &member.row.pod).filter(|_| resyncs);
     Relocation {
         member: member.row.pod.clone(),

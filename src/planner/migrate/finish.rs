@@ -5,13 +5,12 @@ use jiff::Timestamp;
 use super::MemberVolumes;
 use crate::analyze::pinned_node;
 use crate::analyze::report::PodState;
-use crate::model::{Claim, Code, Node, NodeName, PodName, Resource, RetainedData, Volume};
-use crate::phrase::{bytes, duration, kubectl};
-use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, Undo, Verdict,
-    When,
+use crate::model::{
+    Claim, Code, Node, NodeName, Objection, ObjectionKind, Overrides, PodName, Resource, RetainedData, Rule, Verdict,
+    Volume,
 };
-use crate::planner::objections::without_overridden;
+use crate::phrase::{bytes, duration, kubectl};
+use crate::plan::{AppliedWhen, Check, Effect, Goal, ObjectRef, Plan, RunId, Step, Timeout, Undo, When};
 use crate::planner::restart::has_rejoined;
 use crate::planner::{Refusal, Situation};
 
@@ -32,7 +31,7 @@ const MIN_NODE_READY_SECONDS: i64 = 60;
 pub fn finish(
     situation: &Situation<'_>,
     member: &PodName,
-    allowed: &[String],
+    overrides: &Overrides,
     id: RunId,
     now: Timestamp,
 ) -> Result<Plan, Refusal> {
@@ -40,12 +39,7 @@ pub fn finish(
         |objections| Refusal { operation: format!("{}, --finish of {member}", situation.display()), objections };
     if let Some(gap) = situation.snapshot.gap(Resource::Volumes) {
         let measured = format!("PVs are unknown ({})", gap.why);
-        return Err(refused(vec![Objection::new(
-            "notRead",
-            ObjectionKind::Unknown,
-            measured,
-            "unknown counts as unsafe",
-        )]));
+        return Err(refused(vec![Rule::NotRead.unknown(measured)]));
     }
     let retained = situation.retained_volumes(member);
     let mut objections = Vec::new();
@@ -58,13 +52,13 @@ pub fn finish(
     // A member that was removed has no row.
     if row.is_some_and(|row| row.state != PodState::Ready) {
         let rule = "the member must be ready with its new volumes";
-        objections.push(Objection::new("notReady", ObjectionKind::Transient, format!("{member} is not ready"), rule));
+        objections.push(Rule::NotReady.transient(format!("{member} is not ready")).limit(rule));
     }
     // A rebuilt member can be ready without its data.
-    if let Some(Verdict::NotYet { why, .. } | Verdict::Broken { why } | Verdict::Unknown { why }) =
+    if let Some(Verdict::Fails(Objection { measured: why, .. })) =
         row.filter(|row| row.state == PodState::Ready && !retained.is_empty()).map(|_| has_rejoined(situation, member))
     {
-        objections.push(Objection::new("notReady", ObjectionKind::Transient, why, "the member must be in sync"));
+        objections.push(Rule::NotReady.transient(why).limit("the member must be in sync"));
     }
     let claims = situation.pod(member).map(|pod| pod.claims.as_slice()).unwrap_or_default();
     let is_used = |claim: &&Claim| {
@@ -75,28 +69,15 @@ pub fn finish(
     let kept = Check::ClaimsKept { claims: current.clone().map(|claim| ObjectRef::of(&claim.meta)).collect() };
     for claim in current.filter(|claim| claim.meta.deleting.is_some()) {
         let rule = "the member must keep its current volumes";
-        objections.push(Objection::new(
-            "claim",
-            ObjectionKind::Permanent,
-            format!("pvc/{} is terminating", claim.meta.name),
-            rule,
-        ));
+        objections.push(Rule::Claim.permanent(format!("pvc/{} is terminating", claim.meta.name)).limit(rule));
     }
     for volume in retained.iter().filter(|volume| volume.phase != "Released") {
         let measured = format!("pv/{} is {}", volume.meta.name, volume.phase);
-        objections.push(Objection::new(
-            "volume",
-            ObjectionKind::Permanent,
-            measured,
-            "only an unused volume can be deleted",
-        ));
+        objections.push(Rule::Volume.permanent(measured).limit("only an unused volume can be deleted"));
     }
     objections.extend(check_last_copy(situation).filter(|_| !retained.is_empty()));
     objections.extend(retained.iter().filter_map(|volume| check_redundant(situation, member, volume)));
-    let objections = without_overridden(objections, allowed);
-    if !objections.is_empty() {
-        return Err(refused(objections));
-    }
+    let accepted = overrides.accept(objections).map_err(refused)?;
     let untaint_steps = tainted.iter().map(|node| remove_taint_step(node, member));
     let steps = retained.iter().map(|volume| delete_volume_step(situation, member, volume, kept.clone()));
     let goal = Goal::Finish { pod: member.clone() };
@@ -104,7 +85,7 @@ pub fn finish(
         notes: retained.iter().filter_map(|volume| not_erased_note(situation, volume)).collect(),
         interim_notes: retained.iter().map(|volume| contents_note(situation, member, volume)).collect(),
         steps: untaint_steps.chain(steps).collect(),
-        ..situation.plan(id, now, goal, &[])
+        ..situation.plan(id, now, goal, accepted)
     })
 }
 
@@ -112,15 +93,16 @@ fn check_last_copy(situation: &Situation<'_>) -> Option<Objection> {
     let mut findings = situation.report.findings.iter();
     let finding = findings.find(|one| matches!(one.code, Code::VolumeLastCopy | Code::PrimaryRestartsEmpty))?;
     let rule = "the running members must have all data";
-    Some(Objection::new("diverged", ObjectionKind::Permanent, finding.message.as_str(), rule).allow("diverged"))
+    Some(Rule::Diverged.permanent(finding.message.as_str()).limit(rule))
 }
 
 fn check_redundant(situation: &Situation<'_>, member: &PodName, volume: &Volume) -> Option<Objection> {
     RetainedData::of(volume, &situation.snapshot.volumes).may_be_only_copy().then(|| {
         let measured = contents_note(situation, member, volume);
-        Objection::new("diverged", ObjectionKind::Permanent, measured, "its data must be known to exist elsewhere")
+        Rule::Diverged
+            .permanent(measured)
+            .limit("its data must be known to exist elsewhere")
             .hint("check that the database has all data, or back up the volume")
-            .allow("diverged")
     })
 }
 
@@ -180,25 +162,24 @@ fn tainted_nodes<'s>(situation: &'s Situation<'_>, member: &PodName) -> Vec<&'s 
 }
 
 fn nothing_to_clean_up(situation: &Situation<'_>, pod_name: &PodName) -> Objection {
-    let rule = "--finish needs an old volume or an out-of-service taint to remove";
     if let Some(gap) = situation.snapshot.gap(Resource::Nodes) {
         let measured = format!("{pod_name} has no old volume, and nodes are unknown ({})", gap.why);
-        return Objection::new("nothing", ObjectionKind::Unknown, measured, rule);
+        return Rule::Nothing.unknown(measured);
     }
     let reattaches_all = MemberVolumes::of(situation, pod_name).is_ok_and(|member| member.reattaches_all());
     let why = if reattaches_all { ": its volumes are reattached, not copied" } else { "" };
-    Objection::new("nothing", ObjectionKind::Permanent, format!("{pod_name} has no old volume{why}"), rule)
+    Rule::Nothing.permanent(format!("{pod_name} has no old volume{why}"))
 }
 
 /// Refuses to remove the taint of a node that has not been ready for long enough.
 pub(in crate::planner) fn check_node_stable(situation: &Situation<'_>, uid: &crate::model::Uid) -> Option<Objection> {
     let Some(node) = situation.snapshot.nodes.iter().find(|node| node.meta.uid == *uid) else {
-        return Some(Objection::new("nodeOff", ObjectionKind::Permanent, "the node was deleted", "it must be Ready"));
+        return Some(Rule::Node.permanent("the node was deleted").limit("it must be Ready"));
     };
     let name = &node.meta.name;
     let rule =
         format!("the node must be Ready for {MIN_NODE_READY_SECONDS} s, so that its kubelet can stop its old pods");
-    let objection = |kind, measured: String| Objection::new("nodeOff", kind, measured, rule.as_str());
+    let objection = |kind, measured: String| Rule::Node.objection(kind, measured).limit(rule.as_str());
     if !node.is_ready() {
         return Some(objection(ObjectionKind::Transient, format!("node/{name} is NotReady")).hint(format!(
             "wait for it; only if its machine never returns, `{}`",

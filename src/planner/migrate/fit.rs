@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{MemberVolume, MemberVolumes, target};
 use crate::analyze::volume_nodes_hint;
-use crate::model::{Claim, CsiDriver, Node, NodeName, Pod, PodName};
+use crate::model::{Claim, CsiDriver, Node, NodeName, Objection, Pod, PodName, Rule};
 use crate::phrase::few;
-use crate::plan::{Objection, ObjectionKind};
 use crate::planner::Situation;
 
 /// The nodes that could run the member.
@@ -45,9 +44,10 @@ pub(super) fn objections(
         let measured = format!("{} could also run {}", few(&others), member.row.pod);
         let rule = format!("the scheduler chooses the node, so {name} must be the only eligible one");
         objections.push(
-            Objection::new("otherNode", ObjectionKind::Permanent, measured, rule)
-                .hint("cordon the others during the migration, or omit --to")
-                .allow("other-node"),
+            Rule::OtherNode
+                .permanent(measured)
+                .limit(rule)
+                .hint("cordon the others during the migration, or omit --to"),
         );
     }
     objections
@@ -63,19 +63,14 @@ pub(super) fn rejected_nodes(situation: &Situation<'_>, member: &MemberVolumes<'
     }
     if reasons.is_empty() {
         let measured = format!("there is no node except {}", member.node.meta.name);
-        return vec![Objection::new("target", ObjectionKind::Permanent, measured, "the member needs another node")];
+        return vec![Rule::Target.permanent(measured).limit("the member needs another node")];
     }
     reasons.iter().map(|(why, nodes)| unsuitable_nodes(&few(nodes), why)).collect()
 }
 
 /// Refuses nodes that cannot run the member.
 pub(super) fn unsuitable_nodes(nodes: &str, why: &str) -> Objection {
-    Objection::new(
-        "target",
-        ObjectionKind::Permanent,
-        format!("{nodes}: {why}"),
-        "the node must be able to run the pod and use its volumes",
-    )
+    Rule::Target.permanent(format!("{nodes}: {why}"))
 }
 
 fn is_source(member: &MemberVolumes<'_>, node: &Node) -> bool {

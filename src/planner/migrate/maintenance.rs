@@ -3,7 +3,8 @@
 use super::MemberVolumes;
 use crate::analyze::report::PodState;
 use crate::engine::Maintenance;
-use crate::plan::{Check, Objection, RestartCheck, Step, Undo, Verdict};
+use crate::model::{Objection, Verdict};
+use crate::plan::{Check, RestartCheck, Step, Undo};
 use crate::planner::Situation;
 use crate::planner::restart::has_rejoined;
 

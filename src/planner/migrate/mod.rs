@@ -20,9 +20,9 @@ mod volumes;
 
 use jiff::Timestamp;
 
-use super::objections::{node_off_unconfirmed, without_overridden};
+use super::objections::node_off_unconfirmed;
 use super::{Refusal, Situation};
-use crate::model::{ClaimPolicy, EphemeralKind, Node, NodeName, PodName, Role};
+use crate::model::{ClaimPolicy, EphemeralKind, Node, NodeName, Overrides, PodName, Role};
 use crate::plan::{
     AppliedWhen, Check, Confirmation, CopyOptions, Effect, Goal, ObjectRef, Plan, RunId, Step, Timeout, Undo,
     VolumeChange, When, WritePause,
@@ -55,7 +55,9 @@ pub struct Migrate {
     /// How the volumes are migrated (`--strategy`).
     pub strategy: Strategy,
     /// The overrides (`--allow`).
-    pub allowed: Vec<String>,
+    pub overrides: Overrides,
+    /// Whether the member is planned as the replica that a switchover will have made it. Such a plan is only shown.
+    pub is_demoted_first: bool,
     /// Whether the user can be asked to type the confirmations of the plan.
     pub interactive: bool,
     /// The class and size of the new volume, if they change.
@@ -72,7 +74,8 @@ impl Default for Migrate {
         Self {
             to: None,
             strategy: Strategy::Auto,
-            allowed: Vec::new(),
+            overrides: Overrides::default(),
+            is_demoted_first: false,
             interactive: true,
             volume: None,
             may_stay: false,
@@ -102,17 +105,15 @@ pub fn migrate(
         return Err(refused(objections));
     }
     let to = target::choose(situation, &member, request.to.as_ref()).map_err(refused)?;
-    let move_kind = MoveKind::of(&member, is_rebuild);
-    let mut objections = objections::objections(situation, &member, to, move_kind, &request.allowed);
+    let move_kind = MoveKind { is_demoted_first: request.is_demoted_first, ..MoveKind::of(&member, is_rebuild) };
+    let mut objections = objections::objections(situation, &member, to, move_kind);
     if !move_kind.node_off && !is_rebuild {
         objections.extend(maintenance::objections(situation, &member));
     }
     if let (Destination::Node(target), false) = (to, is_rebuild) {
         objections.extend(copy::objections(&member, target));
     }
-    if !objections.is_empty() {
-        return Err(refused(objections));
-    }
+    let mut accepted = request.overrides.accept(objections).map_err(refused)?;
     let MoveSteps { to, summary, notes, confirmations, write_pause, steps } = match to {
         Destination::Node(target) if is_rebuild => rebuild::plan_rebuild(situation, &member, target, request),
         Destination::Node(target) => copy::plan_copy(situation, &member, target, request),
@@ -125,16 +126,11 @@ pub fn migrate(
     };
     if !confirmations.is_empty() && !request.interactive {
         let rule = "the node must be off: a pod that still runs would write to a detached volume";
-        let unconfirmed = without_overridden(
-            vec![node_off_unconfirmed(&member.node.meta.name, pod_name.as_str(), rule)],
-            &request.allowed,
-        );
-        if !unconfirmed.is_empty() {
-            return Err(refused(unconfirmed));
-        }
+        let unconfirmed = node_off_unconfirmed(&member.node.meta.name, pod_name.as_str(), rule);
+        accepted.extend(request.overrides.accept([unconfirmed]).map_err(refused)?);
     }
     let goal = Goal::Migrate { pod: pod_name.clone(), from: member.node.name(), to, empty: is_rebuild };
-    Ok(Plan { summary, notes, confirmations, write_pause, steps, ..situation.plan(id, now, goal, &request.allowed) })
+    Ok(Plan { summary, notes, confirmations, write_pause, steps, ..situation.plan(id, now, goal, accepted) })
 }
 
 /// The target of a migration.
@@ -247,6 +243,6 @@ fn no_other_primary(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Op
     let may_be_primary = situation.topology.primaries().all(|one| one.pod == *pod)
         && member.row.role.value() != Some(&Role::Replica)
         && others.any(|one| one.role.value() == Some(&Role::Replica));
-    (may_be_primary && situation.has_manual_roles())
+    (may_be_primary && situation.topology.has_manual_roles())
         .then(|| Check::NoPrimaryExcept { pods: vec![pod.clone()], unless_managed: true })
 }

@@ -1,20 +1,14 @@
 //! Reasons not to migrate a member: its StatefulSet, other controllers, its volumes, its role.
 
 use super::{Destination, MemberVolumes, claims, fit, rebuild, recovery, target, unreachable};
-use crate::analyze::FORMER_PRIMARY;
-use crate::analyze::report::{PodState, Safe};
-use crate::model::{Code, EphemeralKind, NodeName, Pdb, PodName, UpdateStrategy};
+use crate::analyze::report::PodState;
+use crate::model::{Code, EphemeralKind, NodeName, Objection, Overrides, Pdb, PodName, Rule, UpdateStrategy};
 use crate::phrase::kubectl;
-use crate::plan::{Goal, Objection, ObjectionKind, Plan, Stage};
+use crate::plan::{Goal, Plan, Stage};
 use crate::planner::Situation;
-use crate::planner::objections::{
-    check_autoscalers, check_not_deleting, check_persistence, check_restart, check_rollout, without_overridden,
-};
+use crate::planner::objections::{check_autoscalers, check_not_deleting, check_rollout};
 use crate::planner::promote::why_primary_stays;
-
-/// Blockers of `status` that do not apply to a migration: the migration itself cordons the node, and has its own checks for a
-/// member that is already down.
-const IGNORED_BLOCKERS: &[&str] = &["node", "alreadyDown"];
+use crate::planner::stop::{Disruption, may_stop};
 
 /// The properties of a migration that select its checks.
 #[derive(Clone, Copy)]
@@ -23,12 +17,18 @@ pub(super) struct MoveKind {
     pub(super) is_rebuild: bool,
     /// The node is down: no step waits for its kubelet.
     pub(super) node_off: bool,
+    /// See [`Migrate::is_demoted_first`](super::Migrate::is_demoted_first).
+    pub(super) is_demoted_first: bool,
 }
 
 impl MoveKind {
     /// A copy needs the source node, so only a rebuild or a reattach can treat it as off.
     pub(super) fn of(member: &MemberVolumes<'_>, is_rebuild: bool) -> Self {
-        Self { is_rebuild, node_off: !member.node.is_ready() && (is_rebuild || member.reattaches_all()) }
+        Self {
+            is_rebuild,
+            is_demoted_first: false,
+            node_off: !member.node.is_ready() && (is_rebuild || member.reattaches_all()),
+        }
     }
 }
 
@@ -38,7 +38,6 @@ pub(super) fn objections(
     member: &MemberVolumes<'_>,
     to: Destination<'_>,
     move_kind: MoveKind,
-    allowed: &[String],
 ) -> Vec<Objection> {
     let mut objections = Vec::new();
     objections.extend(check_not_deleting(situation));
@@ -57,28 +56,23 @@ pub(super) fn objections(
     objections.extend(member.volumes.iter().flat_map(|volume| claims::objections(situation, member, volume)));
     if move_kind.is_rebuild {
         objections.extend(rebuild::objections(situation, member));
-    } else {
-        objections.extend(check_former_primary(member));
     }
     if move_kind.node_off {
         objections.extend(unreachable::objections(situation, member));
-        objections.extend(check_restart(situation, &member.row.pod).filter(|_| !move_kind.is_rebuild));
     } else {
         objections.extend((!member.node.is_ready()).then(|| target::source_not_ready(member)));
         objections.extend(check_ready(member).filter(|_| !move_kind.is_rebuild));
         objections.extend(check_pdbs(situation, member));
-        objections.extend(check_recreated(member));
-        objections.extend(check_safe_to_stop(situation, member, move_kind));
-        objections.extend(check_persistence(situation, &member.row.pod).filter(|_| !move_kind.is_rebuild));
     }
-    without_overridden(objections, allowed)
+    objections.extend(check_safe_to_stop(situation, member, move_kind));
+    objections
 }
 
 fn check_primary_has_data(situation: &Situation<'_>) -> Option<Objection> {
     situation.topology.primaries().next()?;
     let finding = situation.report.findings.iter().find(|one| one.code == Code::PrimaryRestartsEmpty)?;
-    let objection = Objection::new("diverged", ObjectionKind::Permanent, &finding.message, &finding.why);
-    Some(objection.hint("back up the volumes of the members that are down").allow("diverged"))
+    let objection = Rule::Diverged.permanent(&finding.message).limit(&finding.why);
+    Some(objection.hint("back up the volumes of the members that are down"))
 }
 
 /// Runs all checks again, immediately before the member is taken down.
@@ -95,27 +89,22 @@ pub(in crate::planner) fn recheck(
     plan.stage(Stage::Swap).inspect(|(_, relocation)| member.apply(relocation));
     if plan.stage(Stage::BlockNode).is_some() && !recovery::has_taint(member.node, plan) {
         let measured = format!("another user has removed the taint from node/{}", member.node.meta.name);
-        return vec![Objection::new(
-            "taint",
-            ObjectionKind::Permanent,
-            measured,
-            "the member must not start there again",
-        )];
+        return vec![Rule::Changed.permanent(measured).limit("the member must not start there again")];
     }
     let was_redundant = plan.stage(Stage::Swap).is_some_and(|(_, one)| one.empty && !one.may_have_diverged);
     if was_redundant && member.row.role.value().is_none() {
         let (measured, rule) =
             (format!("{pod_name} no longer responds"), "the plan is for a member whose data can be compared");
-        return vec![Objection::new("diverged", ObjectionKind::Transient, measured, rule)];
+        return vec![Rule::History.transient(measured).limit(rule)];
     }
     match (target::choose(situation, &member, to), to) {
         (Ok(Destination::Node(_)), None) => {
             let measured = format!("volumes of {pod_name} are now pinned to its node");
-            vec![Objection::new("volume", ObjectionKind::Permanent, measured, "the new node must be able to use them")]
+            vec![Rule::Volume.permanent(measured).limit("the new node must be able to use them")]
         }
         (Ok(destination), _) => {
             let is_rebuild = matches!(plan.goal, Goal::Migrate { empty: true, .. });
-            objections(situation, &member, destination, MoveKind::of(&member, is_rebuild), &plan.overrides)
+            plan.overrides().remaining(objections(situation, &member, destination, MoveKind::of(&member, is_rebuild)))
         }
         (Err(objections), _) => objections,
     }
@@ -124,13 +113,9 @@ pub(in crate::planner) fn recheck(
 fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
     let owner = situation.report.head.owner.as_ref().filter(|owner| owner.reverts && !owner.is_gitops)?;
     Some(
-        Objection::new(
-            "owner",
-            ObjectionKind::Permanent,
-            format!("managed by {} ({})", owner.title, owner.by),
-            "an operator has its own procedure for moving members, and may react while the pod is down",
-        )
-        .allow("operator"),
+        Rule::Operator
+            .permanent(format!("managed by {} ({})", owner.title, owner.by))
+            .limit("an operator has its own procedure for moving members, and may react while the pod is down"),
     )
 }
 
@@ -147,9 +132,10 @@ fn check_update_strategy(situation: &Situation<'_>) -> Option<Objection> {
         "the pod must return with the same revision"
     };
     Some(
-        Objection::new("onDelete", ObjectionKind::Permanent, format!("the update strategy is {other}"), rule)
-            .hint("check that there is no newer revision: a recreated pod gets the newest revision")
-            .allow("on-delete"),
+        Rule::OnDelete
+            .permanent(format!("the update strategy is {other}"))
+            .limit(rule)
+            .hint("check that there is no newer revision: a recreated pod gets the newest revision"),
     )
 }
 
@@ -172,7 +158,7 @@ fn check_tolerations(situation: &Situation<'_>, to: Destination<'_>, move_kind: 
             "the cordon must keep the member off its old node",
         ),
     };
-    tolerates.then(|| Objection::new("tolerations", ObjectionKind::Permanent, measured, rule))
+    tolerates.then(|| Rule::Fence.permanent(measured).limit(rule))
 }
 
 fn check_host_paths(situation: &Situation<'_>) -> Vec<Objection> {
@@ -180,13 +166,9 @@ fn check_host_paths(situation: &Situation<'_>) -> Vec<Objection> {
     let paths = volumes.filter(|volume| volume.kind == EphemeralKind::HostPath);
     paths
         .map(|volume| {
-            Objection::new(
-                "hostPath",
-                ObjectionKind::Permanent,
-                format!("volume {} is a hostPath directory", volume.name),
-                "its data would stay on the old node",
-            )
-            .allow("host-path")
+            Rule::Ephemeral
+                .permanent(format!("volume {} is a hostPath directory", volume.name))
+                .limit("its data would stay on the old node")
         })
         .collect()
 }
@@ -194,24 +176,8 @@ fn check_host_paths(situation: &Situation<'_>) -> Vec<Objection> {
 fn check_ready(member: &MemberVolumes<'_>) -> Option<Objection> {
     (member.row.state != PodState::Ready).then(|| {
         let measured = format!("{} is not ready", member.row.pod);
-        Objection::new("notReady", ObjectionKind::Transient, measured, "only a ready member can be migrated")
-            .hint("fix it first, unless it cannot start on its current node")
-            .allow("not-ready")
+        Rule::MovedUnready.transient(measured).hint("fix it first, unless it cannot start on its current node")
     })
-}
-
-/// The column `SAFE` has this reason only for a ready member.
-fn check_recreated(member: &MemberVolumes<'_>) -> Option<Objection> {
-    let blocker = member.row.unready_blockers.iter().find(|blocker| blocker.code == "lowerOrdinals")?;
-    let objection = Objection::new("unsafe", ObjectionKind::Transient, &blocker.why, "the member must get a new pod");
-    Some(objection.hint("repair the members from the lowest ordinal"))
-}
-
-fn check_former_primary(member: &MemberVolumes<'_>) -> Option<Objection> {
-    let blocker = member.row.unready_blockers.iter().find(|blocker| blocker.code == FORMER_PRIMARY)?;
-    let measured = format!("{}: {}", member.row.pod, blocker.why);
-    let objection = Objection::new(FORMER_PRIMARY, ObjectionKind::Unknown, measured, "there must be only one primary");
-    Some(objection.hint("override only if it was a replica when it went down").allow("role-reset"))
 }
 
 fn check_pdbs(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Objection> {
@@ -232,60 +198,33 @@ fn check_pdbs(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<O
             "let it release pods that are not ready: `{}`",
             kubectl(patch, &[&pdb.meta.name, &set.meta.namespace])
         );
-        return Some(Objection::new("pdb", ObjectionKind::Transient, measured, "the pod must be evicted").hint(hint));
+        return Some(Rule::Pdb.transient(measured).hint(hint));
     }
     let names: Vec<&str> = pdbs.iter().map(|one| one.meta.name.as_str()).collect();
     (names.len() > 1).then(|| {
-        Objection::new(
-            "pdb",
-            ObjectionKind::Permanent,
-            format!("{} PDBs cover the pods: {}", names.len(), names.join(", ")),
-            "a pod with more than one PDB cannot be evicted",
-        )
+        Rule::Pdb
+            .permanent(format!("{} PDBs cover the pods: {}", names.len(), names.join(", ")))
+            .limit("a pod with more than one PDB cannot be evicted")
     })
 }
 
 fn switchover_hint(situation: &Situation<'_>, primary: &PodName) -> String {
-    match why_primary_stays(situation, primary, &[]) {
+    match why_primary_stays(situation, primary, &Overrides::default()) {
         Some(why) => format!("a switchover is not possible: {why}"),
         None => format!("`{}` shows whether a switchover is possible", situation.command("promote", " --dry-run")),
     }
 }
 
-/// Converts the member's blockers (column `SAFE` of `status`) to objections.
 fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>, move_kind: MoveKind) -> Vec<Objection> {
-    // A rebuild has its own checks for the data of the member.
-    let is_ignored =
-        |code| IGNORED_BLOCKERS.contains(&code) || move_kind.is_rebuild && ["diverged", "clusters"].contains(&code);
-    let (blockers, kind) = match &member.row.safe {
-        Safe::Yes => return Vec::new(),
-        Safe::No(blockers) if blockers.iter().all(|blocker| is_ignored(blocker.code)) => {
-            (&member.row.also_unknown, ObjectionKind::Unknown)
-        }
-        Safe::No(blockers) => (blockers, ObjectionKind::Permanent),
-        Safe::Unknown(blockers) => (blockers, ObjectionKind::Unknown),
+    let how = match (move_kind.is_rebuild, move_kind.node_off) {
+        // Nothing is stopped, and the old volumes are not used again.
+        (true, true) => return Vec::new(),
+        (true, false) => Disruption::Rebuild,
+        (false, true) => Disruption::MoveOffDeadNode,
+        (false, false) => Disruption::Move,
     };
-    let pod_name = &member.row.pod;
-    let objections = blockers.iter().filter(|blocker| !is_ignored(blocker.code)).map(|blocker| {
-        let objection = Objection::new(
-            "unsafe",
-            kind,
-            format!("{pod_name}: {}", blocker.why),
-            "the other members must work without it while it is down",
-        );
-        match blocker.code {
-            "primary" if situation.topology.primaries().count() > 1 => objection.hint(
-                "save the writes of the wrong primary, and make it a replica first (standby.signal; `replicaof` in its configuration)",
-            ),
-            // These cause downtime, but no data loss.
-            "primary" => objection.hint(switchover_hint(situation, pod_name)).allow("downtime"),
-            "lastCopy" => objection.allow("downtime"),
-            "quorum" if situation.engine.name == "generic" => objection.allow("downtime"),
-            "roleReset" => objection.allow("role-reset"),
-            // An unknown role can be overridden only for the generic engine, which has no way to query it.
-            "roleUnknown" if situation.report.head.engine.engine == "generic" => objection.allow("unknown-role"),
-            _ => objection,
-        }
-    });
-    objections.collect()
+    let with_hint = |one: Objection| {
+        if one.rule == Rule::Primary { one.hint(switchover_hint(situation, &member.row.pod)) } else { one }
+    };
+    may_stop(situation, member.row, how, move_kind.is_demoted_first).into_iter().map(with_hint).collect()
 }

@@ -137,7 +137,7 @@ fn undetachable_volumes_note(situation: &Situation<'_>, member: &MemberVolumes<'
 
 /// A warning that the member may have been the primary before, and would return as a second one.
 fn second_primary_note(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<String> {
-    let has_manager = situation.has_failover_manager();
+    let has_manager = situation.topology.has_failover_manager();
     let primary = current_primary(situation, member).filter(|_| !has_manager)?;
     let pod_name = &member.row.pod;
     Some(format!("{primary} is the primary: if {pod_name} was the primary before, it restarts as a second primary"))

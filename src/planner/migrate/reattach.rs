@@ -5,9 +5,9 @@ use super::{
     MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_SECONDS, cordon, evict, fit, reattach_notes,
     restart_notes, stays_cordoned_note,
 };
-use crate::model::{Node, NodeName, Phase, Pod, PodName, Resource, Snapshot};
+use crate::model::{Node, NodeName, Phase, Pod, PodName, Resource, Snapshot, Verdict};
 use crate::phrase::list;
-use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Step, Timeout, Undo, Verdict, When, WritePause};
+use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Step, Timeout, Undo, When, WritePause};
 use crate::planner::Situation;
 use crate::planner::judge::deletion_progress;
 

@@ -6,12 +6,9 @@ use super::{MemberVolumes, Migrate, MoveSteps, evict, restart_notes, stays_cordo
 use crate::analyze::find_diverged;
 use crate::analyze::report::PodState;
 use crate::engine::{Rebuild, RebuildRequest, Rejoin};
-use crate::model::{Claim, Code, Known, Needs, Node, PodName, Role, Severity};
+use crate::model::{Claim, Code, Known, Needs, Node, Objection, ObjectionKind, PodName, Role, Rule, Severity, Verdict};
 use crate::phrase::{kubectl, list};
-use crate::plan::{
-    Check, Effect, HelperPod, Objection, ObjectionKind, Relocation, RestartCheck, Stage, Step, Timeout, Undo, Verdict,
-    WritePause,
-};
+use crate::plan::{Check, Effect, HelperPod, Relocation, RestartCheck, Stage, Step, Timeout, Undo, WritePause};
 use crate::planner::objections::node_off_confirmation;
 use crate::planner::promote::{clients, member_server};
 use crate::planner::scale::objections;
@@ -33,7 +30,7 @@ fn engine_part(situation: &Situation<'_>, name: &PodName) -> Rebuild {
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
     let name = &member.row.pod;
     let mut objections = Vec::from_iter(engine_part(situation, name).objection);
-    if objections.iter().any(|one| one.allow.is_none()) {
+    if objections.iter().any(|one| !one.can_be_overridden()) {
         return objections;
     }
     objections.extend(check_other_copies(situation, name));
@@ -43,25 +40,26 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
     objections.extend(check_own_data(situation, member));
     objections.extend(source_claims(situation, name).filter(|claim| claim.meta.deleting.is_some()).map(|claim| {
         let measured = format!("pvc/{} is terminating: it is deleted with its pod", claim.name());
-        Objection::new("claim", ObjectionKind::Permanent, measured, HAS_COPY)
+        Rule::Claim
+            .permanent(measured)
+            .limit(HAS_COPY)
             .hint(format!("`{}` shows how to keep its data", situation.command("status", "")))
     }));
     let misrouted = situation.report.findings.iter().find(|one| one.code == Code::WritesToReplica);
     let routed = match clients::no_writes_routed(situation, name) {
-        Verdict::NotYet { why, .. } | Verdict::Unknown { why } | Verdict::Broken { why } => Some(why),
+        Verdict::Fails(Objection { measured: why, .. }) => Some(why),
         Verdict::Holds => None,
     };
-    let writes = misrouted.map(|one| one.message.clone()).or(routed.filter(|_| situation.has_manual_roles()));
-    objections.extend(writes.map(|why| {
-        Objection::new("writes", ObjectionKind::Permanent, why, "clients must not write to an empty member")
-    }));
+    let writes = misrouted.map(|one| one.message.clone()).or(routed.filter(|_| situation.topology.has_manual_roles()));
+    objections
+        .extend(writes.map(|why| Rule::Clients.permanent(why).limit("clients must not write to an empty member")));
     objections
 }
 
 /// Refuses unless the primary, or the other peers together, are known to have all data.
 pub(in crate::planner) fn check_other_copies(situation: &Situation<'_>, name: &PodName) -> Option<Objection> {
     let topology = &situation.topology;
-    let refuse = |kind, why: String| Some(Objection::new("lastCopy", kind, why, HAS_COPY));
+    let refuse = |kind, why: String| Some(Rule::CopyKept.objection(kind, why).limit(HAS_COPY));
     if !topology.is_peer_cluster() {
         let followers =
             topology.member(name).and_then(|member| member.followers.as_ref()).filter(|all| !all.is_empty());
@@ -77,7 +75,8 @@ pub(in crate::planner) fn check_other_copies(situation: &Situation<'_>, name: &P
     if let Some(other) = topology.members.iter().find(|one| one.pod != *name && one.role != Known::Value(Role::Peer)) {
         return refuse(ObjectionKind::Transient, format!("{} is not known to be in the cluster", other.pod));
     }
-    let unknown = topology.objections.iter().filter(|one| one.pod != *name).find_map(|one| one.why.why());
+    let unknown =
+        topology.objections.iter().find(|one| !one.is_about(name) && one.is_unknown()).map(|one| one.measured.as_str());
     let critical = topology.findings.iter().find(|one| one.severity == Severity::Critical).map(|one| &*one.message);
     if let Some(why) = critical.or(unknown).or((topology.members.len() < 2).then_some("there is no other member")) {
         return refuse(ObjectionKind::Unknown, why.to_owned());
@@ -121,7 +120,7 @@ fn check_own_data(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Opti
             is_alone.then(|| "no member replicates from the primary, which may have started empty".to_owned())
         })?;
     let hint = format!("data that only {name} has stays on its old volume, until --finish");
-    Some(Objection::new("diverged", ObjectionKind::Permanent, why, HAS_COPY).hint(hint).allow("diverged"))
+    Some(Rule::Diverged.permanent(why).limit(HAS_COPY).hint(hint))
 }
 
 /// Whether a member is known to have only data of the others. One that is down or disconnected cannot be compared.
@@ -267,9 +266,9 @@ fn notes(
     notes.extend(
         relocation
             .may_have_diverged
-            .then(|| format!("{pod_name} may have data that the others lack, or another role: --finish will need --allow diverged, and undo --allow old-volume")),
+            .then(|| format!("{pod_name} may have data that the others lack, or another role: --finish will need --allow data-loss, and undo --allow split-brain")),
     );
-    if !is_cloned && situation.has_manual_roles() {
+    if !is_cloned && situation.topology.has_manual_roles() {
         notes.push(format!(
             "{pod_name} must start as a replica when its volumes are empty, which depends on its image and \
              configuration; if it starts as a primary, the run stops, and `undo` reverts it"

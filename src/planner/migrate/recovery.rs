@@ -1,12 +1,9 @@
 //! Whether an interrupted copy can still be undone or resumed.
 
 use crate::model::{
-    Claim, HELPER_LABEL, Node, NodeName, Pod, PodName, Resource, RunState, SWAPPED_LABEL, Snapshot, Volume,
+    Claim, HELPER_LABEL, Node, NodeName, Pod, PodName, Resource, RunState, SWAPPED_LABEL, Snapshot, Verdict, Volume,
 };
-use crate::plan::{
-    CURRENT_VOLUME, JournalEvent, OLD_VOLUME, ObjectRef, Plan, Progress, RelocatedClaim, Relocation, Run, Stage,
-    Verdict,
-};
+use crate::plan::{JournalEvent, ObjectRef, Plan, Progress, RelocatedClaim, Relocation, Run, Stage, VolumeChoice};
 use crate::planner::Situation;
 
 /// The volumes on which a migrated member may have its newest data.
@@ -93,17 +90,17 @@ pub(in crate::planner) fn are_new_volumes_unused(snapshot: &Snapshot, plan: &Pla
         return Verdict::unknown(gap.to_string());
     }
     let (member, source) = (&relocation.member, &relocation.source.node.name);
-    let undo_to_old = format!("`undo --allow {OLD_VOLUME}` restarts {member} with the older data on {source}");
+    let undo_to_old = format!("`undo --volume old` restarts {member} with the older data on {source}");
     match (Objects { snapshot, plan, relocation }).newest_data() {
-        _ if plan.allows(OLD_VOLUME) => Verdict::Holds,
+        _ if plan.volume == Some(VolumeChoice::Old) => Verdict::Holds,
         NewestData::Old => Verdict::Holds,
-        NewestData::Replaced(_) if plan.allows(CURRENT_VOLUME) => Verdict::Holds,
+        NewestData::Replaced(_) if plan.volume == Some(VolumeChoice::Current) => Verdict::Holds,
         NewestData::New => Verdict::broken(format!(
             "{member} may have written data on {} that its old volumes lack; `resume` keeps that data, {undo_to_old}",
             relocation.target.node.name
         )),
         NewestData::Replaced(claim) => Verdict::broken(format!(
-            "another user has replaced pvc/{}, and {member} may have started without its data; {undo_to_old}, `undo --allow {CURRENT_VOLUME}` \
+            "another user has replaced pvc/{}, and {member} may have started without its data; {undo_to_old}, `undo --volume current` \
              keeps the current volume",
             claim.meta.name
         )),
@@ -115,7 +112,7 @@ pub fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
     if let Some((_, relocation)) = run.plan.stage(Stage::SwapBack) {
         let is_replaced =
             matches!(Objects { snapshot, plan: &run.plan, relocation }.newest_data(), NewestData::Replaced(_));
-        let is_decided = run.plan.allows(OLD_VOLUME) || run.plan.allows(CURRENT_VOLUME);
+        let is_decided = run.plan.volume == Some(VolumeChoice::Old) || run.plan.volume == Some(VolumeChoice::Current);
         return (is_replaced && !is_decided).then_some(RunState::NeedsOverride { command: "resume" });
     }
     let (swap, relocation) = run.plan.stage(Stage::Swap).filter(|(_, relocation)| !relocation.empty)?;

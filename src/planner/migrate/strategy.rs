@@ -1,7 +1,7 @@
 //! How the volumes of a member are migrated.
 
 use super::{MemberVolume, MemberVolumes};
-use crate::plan::{Objection, ObjectionKind};
+use crate::model::{Objection, Rule};
 
 /// How the volumes of a member are migrated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,26 +26,20 @@ pub(super) fn objections(member: &MemberVolumes<'_>, strategy: Strategy) -> Vec<
             let refuse = |member_volume: &MemberVolume<'_>| {
                 let node = member_volume.pinned_to.as_deref().unwrap_or_default();
                 let measured = format!("{} is pinned to {node}", name(member_volume));
-                Objection::new(
-                    "strategy",
-                    ObjectionKind::Permanent,
-                    measured,
-                    "only a volume that other nodes can use can be reattached",
-                )
-                .hint("omit --strategy to copy it")
+                Rule::Unsupported
+                    .permanent(measured)
+                    .limit("only a volume that other nodes can use can be reattached")
+                    .hint("omit --strategy to copy it")
             };
             member.copied().map(refuse).collect()
         }
         Strategy::Copy | Strategy::Rebuild => {
             let refuse = |member_volume: &MemberVolume<'_>| {
                 let measured = format!("{} is not pinned to a node", name(member_volume));
-                Objection::new(
-                    "strategy",
-                    ObjectionKind::Permanent,
-                    measured,
-                    "only volumes pinned to a node can be copied or rebuilt",
-                )
-                .hint("`migrate` without --strategy reattaches it")
+                Rule::Unsupported
+                    .permanent(measured)
+                    .limit("only volumes pinned to a node can be copied or rebuilt")
+                    .hint("`migrate` without --strategy reattaches it")
             };
             member.reattached().map(refuse).collect()
         }

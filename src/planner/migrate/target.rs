@@ -1,9 +1,8 @@
 //! The target node of a migration, and whether the member can leave its node.
 
 use super::{Destination, MemberVolumes, fit};
-use crate::model::{Node, NodeName, RELOCATION_TAINT};
+use crate::model::{Node, NodeName, Objection, ObjectionKind, RELOCATION_TAINT, Rule};
 use crate::phrase::{agree, kubectl, list};
-use crate::plan::{Objection, ObjectionKind};
 use crate::planner::Situation;
 
 /// Chooses the target: the node given with `--to`, or one with the fewest members, if possible without the primary.
@@ -21,13 +20,10 @@ pub(super) fn choose<'a>(
             let names: Vec<String> = nodes.iter().map(|node| node.meta.name.clone()).collect();
             let measured = format!("node/{name} does not exist");
             vec![
-                Objection::new(
-                    "target",
-                    ObjectionKind::Permanent,
-                    measured,
-                    "the target must be a node of this cluster",
-                )
-                .hint(format!("the nodes are {}", list(&names))),
+                Rule::Target
+                    .permanent(measured)
+                    .limit("the target must be a node of this cluster")
+                    .hint(format!("the nodes are {}", list(&names))),
             ]
         })?),
     };
@@ -68,7 +64,7 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>, 
 /// Refuses the member's current node as the target.
 pub(super) fn already_on_node(member: &MemberVolumes<'_>) -> Objection {
     let measured = format!("{} is already on {}", member.row.pod, member.node.meta.name);
-    Objection::new("target", ObjectionKind::Permanent, measured, "the target must be another node")
+    Rule::Target.permanent(measured).limit("the target must be another node")
 }
 
 /// Reasons why the member cannot leave its node.
@@ -78,17 +74,19 @@ pub(super) fn source_objections(member: &MemberVolumes<'_>) -> Vec<Objection> {
     for volume in member.copied().filter(|_| !member.stays) {
         let Some(node) = volume.pinned_to.as_ref().filter(|node| *node != name) else { continue };
         let measured = format!("pv/{} is pinned to {node}", volume.volume.meta.name);
-        objections.push(Objection::new(
-            "volume",
-            ObjectionKind::Permanent,
-            measured,
-            format!("the PV must be on {name}, where {} runs", member.row.pod),
-        ));
+        objections.push(
+            Rule::Volume.permanent(measured).limit(format!("the PV must be on {name}, where {} runs", member.row.pod)),
+        );
     }
-    if member.volumes.is_empty() {
+    if member.volumes.is_empty() && !member.row.claims.is_empty() {
+        let measured = format!("no PVC of {} comes from a volumeClaimTemplate", member.row.pod);
+        objections.push(Rule::Unsupported.permanent(measured).limit("only such volumes can be migrated"));
+    } else if member.volumes.is_empty() {
         let measured = format!("{} has no PVC", member.row.pod);
         objections.push(
-            Objection::new("noClaim", ObjectionKind::Permanent, measured, "there must be a volume to migrate")
+            Rule::Claim
+                .permanent(measured)
+                .limit("there must be a volume to migrate")
                 .hint(format!("use `{}` for pods without volumes", kubectl("drain {}", &[&name]))),
         );
     }
@@ -106,6 +104,8 @@ pub(super) fn source_not_ready(member: &MemberVolumes<'_>) -> Objection {
     };
     let rule =
         "a volume can be copied only while its node runs, and only its kubelet can confirm that a pod has stopped";
-    Objection::new("source", ObjectionKind::Transient, format!("node/{name} is NotReady{pinned_note}"), rule)
+    Rule::Node
+        .transient(format!("node/{name} is NotReady{pinned_note}"))
+        .limit(rule)
         .hint(format!("bring {name} back, or use `rebuild` if the member can resync from the others"))
 }

@@ -3,9 +3,9 @@
 use jiff::Timestamp;
 
 use super::MemberVolumes;
-use crate::model::{Node, OUT_OF_SERVICE_TAINT, Resource, Taint};
+use crate::model::{Node, OUT_OF_SERVICE_TAINT, Objection, ObjectionKind, Resource, Rule, Taint, Verdict};
 use crate::phrase::kubectl;
-use crate::plan::{ObjectRef, Objection, ObjectionKind, Verdict};
+use crate::plan::ObjectRef;
 use crate::planner::Situation;
 
 /// Time without a heartbeat after which a node is considered powered off, in seconds. Its kubelet renews its lease every 10 s; after 40 to
@@ -34,12 +34,7 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
     let mut objections = Vec::new();
     if situation.workload.template.scheduling.tolerates(&taint()) {
         let rule = "the taint must delete the pod";
-        objections.push(Objection::new(
-            "tolerations",
-            ObjectionKind::Permanent,
-            format!("the pods tolerate {OUT_OF_SERVICE_TAINT}"),
-            rule,
-        ));
+        objections.push(Rule::Fence.permanent(format!("the pods tolerate {OUT_OF_SERVICE_TAINT}")).limit(rule));
     }
     // The node already has the taint.
     if member.node.is_out_of_service() {
@@ -49,7 +44,7 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
     if let Some(gap) = situation.snapshot.gap(Resource::StrandedPods) {
         let measured = format!("the pods on {} are unknown ({})", member.node.meta.name, gap.why);
         let rule = "all pods that the taint deletes must be known";
-        objections.push(Objection::new("notRead", ObjectionKind::Unknown, measured, rule));
+        objections.push(Rule::NotRead.unknown(measured).limit(rule));
     }
     objections
 }
@@ -57,7 +52,7 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
 /// Reasons why a node may still be running.
 fn check_node_off(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
     let name = &node.meta.name;
-    let objection = |kind, measured: String, rule: &str| Some(Objection::new("source", kind, measured, rule));
+    let objection = |kind, measured: String, rule: &str| Some(Rule::Node.objection(kind, measured).limit(rule));
     let rule = "volumes are force-detached only if the node is powered off";
     let readiness = node.readiness().filter(|ready| ready.status != "Unknown");
     if let Some(ready) = readiness {

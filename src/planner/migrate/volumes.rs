@@ -3,8 +3,8 @@
 use super::{Migrate, Strategy, fit, target};
 use crate::analyze::pinned_node;
 use crate::analyze::report::Row;
-use crate::model::{Attachment, Claim, Gap, Node, NodeName, PodName, Resource, Snapshot, Volume};
-use crate::plan::{Check, ObjectRef, Objection, ObjectionKind, Relocation};
+use crate::model::{Attachment, Claim, Gap, Node, NodeName, Objection, PodName, Resource, Rule, Snapshot, Volume};
+use crate::plan::{Check, ObjectRef, Relocation};
 use crate::planner::Situation;
 
 /// The resources that every migration must be able to read.
@@ -108,12 +108,7 @@ impl<'a> MemberVolumes<'a> {
         let current_node = node.and_then(|node| snapshot.nodes.iter().find(|one| one.meta.name == node.0));
         let (Some(row), Some(pod), Some(node)) = (row, pod, current_node) else {
             let measured = format!("{member} is not scheduled on a node");
-            return Err(Objection::new(
-                "notRunning",
-                ObjectionKind::Transient,
-                measured,
-                "only running members can be migrated",
-            ));
+            return Err(Rule::NotReady.transient(measured).limit("only running members can be migrated"));
         };
         let set = situation.workload;
         let mut volumes = Vec::new();
@@ -130,12 +125,7 @@ impl<'a> MemberVolumes<'a> {
                 });
             let Some((claim, volume)) = bound else {
                 let measured = format!("pvc/{name} is not bound to a PV that refers to it");
-                return Err(Objection::new(
-                    "claim",
-                    ObjectionKind::Permanent,
-                    measured,
-                    "PVC and PV must refer to each other",
-                ));
+                return Err(Rule::Claim.permanent(measured).limit("PVC and PV must refer to each other"));
             };
             let pinned_to = pinned_node(snapshot, volume);
             let (is_replaced, class) = (pinned_to.is_some(), claim.class.clone());
@@ -189,7 +179,6 @@ impl<'a> MemberVolumes<'a> {
 
 /// Refuses if one of these resources could not be read.
 fn require_resources(snapshot: &Snapshot, needed: &[Resource]) -> Result<(), Objection> {
-    let unread =
-        |gap: &Gap| Objection::new("notRead", ObjectionKind::Unknown, gap.to_string(), "unknown counts as unsafe");
+    let unread = |gap: &Gap| Rule::NotRead.unknown(gap.to_string());
     needed.iter().find_map(|resource| snapshot.gap(*resource)).map_or(Ok(()), |gap| Err(unread(gap)))
 }

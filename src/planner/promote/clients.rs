@@ -4,12 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_named_for_reads, is_primary_label, selects_labels};
 use crate::engine::MemberServer;
-use crate::model::{AddressList, Endpoint, Meta, Pod, PodName, Resource, Service, Snapshot};
+use crate::model::{AddressList, Endpoint, Meta, Objection, Pod, PodName, Resource, Rule, Service, Snapshot, Verdict};
 use crate::phrase::kubectl;
-use crate::plan::{
-    AppliedWhen, Check, Effect, EndpointTarget, Goal, ObjectRef, Objection, ObjectionKind, Plan, Step, Timeout, Undo,
-    Verdict, When,
-};
+use crate::plan::{AppliedWhen, Check, Effect, EndpointTarget, Goal, ObjectRef, Plan, Step, Timeout, Undo, When};
 use crate::planner::{Situation, gitops};
 
 /// Timeout for a change of a label or selector, which is one request.
@@ -80,7 +77,7 @@ pub(in crate::planner) fn plan_routing(
     let mut clients = ClientRouting::default();
     if let Some(gap) = situation.snapshot.gap(Resource::Services) {
         let measured = format!("Services are unknown ({})", gap.why);
-        clients.objections.push(Objection::new("clients", ObjectionKind::Unknown, measured, CLIENTS_FOLLOW));
+        clients.objections.push(Rule::Clients.unknown(measured).limit(CLIENTS_FOLLOW));
         return clients;
     }
     let namespace = &situation.workload.meta.namespace;
@@ -181,23 +178,22 @@ pub(in crate::planner) fn check_route(situation: &Situation<'_>, primary: &Pod) 
     };
     let can_follow = by_name().next().is_some()
         || services().filter(|one| !is_fixed(one)).any(|one| has_role_label(&one) || by_address(one));
-    // Beside a Service for writes, the governing one only gives the pods their names.
-    let has_other_purpose =
-        |service: &&Service| can_follow && service.meta.name == set.service || is_named_for_reads(service);
+    // Beside a Service for writes, the governing one only gives the pods their names, unless it has an address for clients.
+    let gives_names = |service: &Service| service.meta.name == set.service && service.is_headless();
+    let has_other_purpose = |service: &&Service| can_follow && gives_names(service) || is_named_for_reads(service);
     let fixed = services().filter(selects_only_primary).filter(is_fixed).filter(|one| !has_other_purpose(one));
-    let fixed: Vec<&Service> = fixed.filter(|one| situation.has_manual_roles() || is_for_writes(one)).collect();
+    let fixed: Vec<&Service> =
+        fixed.filter(|one| situation.topology.has_manual_roles() || is_for_writes(one)).collect();
 
-    let refuse = |measured: String, hint| {
-        Objection::new("clients", ObjectionKind::Permanent, measured, CLIENTS_FOLLOW).hint(hint)
-    };
+    let refuse = |measured: String, hint| Rule::Clients.permanent(measured).limit(CLIENTS_FOLLOW).hint(hint);
     let refuse_fixed =
         |service: &Service| format!("service/{} selects {name} by the labels of {}", service.meta.name, set.display());
-    let repointable = fixed.iter().filter(|one| one.meta.name != set.service);
+    let repointable = fixed.iter().filter(|one| !gives_names(one));
     let mut objections: Vec<Objection> =
         repointable.map(|one| refuse(refuse_fixed(one), select_by_name_hint(one, name))).collect();
     if objections.is_empty()
         && !can_follow
-        && situation.has_manual_roles()
+        && situation.topology.has_manual_roles()
         && situation.snapshot.gap(Resource::Services).is_none()
     {
         let measured = fixed.first().map_or_else(
@@ -243,7 +239,7 @@ fn check_other_labels(service: &Service, candidate: &Pod) -> Option<Objection> {
         "service/{} also selects {key}={value}, which {} does not have",
         service.meta.name, candidate.meta.name
     );
-    let objection = Objection::new("clients", ObjectionKind::Permanent, measured, CLIENTS_FOLLOW);
+    let objection = Rule::Clients.permanent(measured).limit(CLIENTS_FOLLOW);
     Some(objection.hint(select_by_name_hint(service, service.selector.get(POD_NAME_LABEL)?)))
 }
 
@@ -305,7 +301,7 @@ fn lost_role_labels(situation: &Situation<'_>, primary: &Pod) -> Vec<Step> {
         let from = primary.meta.labels.get(&key).cloned();
         routing_step(&Effect::Label { pod: ObjectRef::of(&primary.meta), key, from, to: Some(value) })
     };
-    labels.into_iter().filter(|_| situation.has_manual_roles()).filter_map(label).collect()
+    labels.into_iter().filter(|_| situation.topology.has_manual_roles()).filter_map(label).collect()
 }
 
 /// The steps that direct the clients of a promotion to its old or its new primary. Only its plan shows that a Service with any name is
@@ -451,7 +447,7 @@ fn role_labels<'p>(situation: &Situation<'_>, from: &'p Pod, candidate: &Pod) ->
     };
     let differs = |key: &str| {
         from.meta.labels.get(key) != candidate.meta.labels.get(key)
-            || (is_selected(key) && situation.has_manual_roles())
+            || (is_selected(key) && situation.topology.has_manual_roles())
     };
     let primary_labels = from.meta.labels.iter().filter(|(key, value)| is_primary_label(key, value));
     primary_labels.map(|(key, _)| key.as_str()).filter(|key| differs(key) && !is_in_selector(situation, key)).collect()

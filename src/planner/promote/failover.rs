@@ -5,15 +5,13 @@ use super::{AcceptedLoss, PlanParts, Promote, member_server, plan_parts, request
 use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, pinned_node, selects_labels};
 use crate::engine::{DataLoss, FailedPrimary, OldPrimary, Rejoin};
 use crate::model::{
-    Claim, ContainerName, Known, Pod, PodManagement, PodName, Resource, Service, Volume, fence_taint, is_at,
+    Claim, ContainerName, Known, Objection, Pod, PodManagement, PodName, Resource, Rule, Service, Verdict, Volume,
+    fence_taint, is_at,
 };
 use crate::phrase::{bytes, kubectl, list};
-use crate::plan::{
-    AppliedWhen, Check, Confirmation, Effect, HelperPod, ObjectRef, Objection, ObjectionKind, Plan, Step, Timeout,
-    Undo, Verdict, When,
-};
+use crate::plan::{AppliedWhen, Check, Confirmation, Effect, HelperPod, ObjectRef, Plan, Step, Timeout, Undo, When};
 use crate::planner::objections::{node_off_confirmation, node_off_unconfirmed};
-use crate::planner::{Situation, UNKNOWN_ROLE, helper};
+use crate::planner::{Situation, helper};
 
 /// Timeout of one request.
 const REQUEST_TIMEOUT: Timeout = Timeout::seconds(30);
@@ -64,7 +62,7 @@ pub(in crate::planner) fn promotion_preconditions(
     pods: Vec<PodName>,
 ) -> Vec<Check> {
     let exist = (!pods.is_empty()).then_some(Check::Exist { pods });
-    let fenced = (!situation.has_failover_manager()).then(|| fenced_check(situation, failed));
+    let fenced = (!situation.topology.has_failover_manager()).then(|| fenced_check(situation, failed));
     exist.into_iter().chain(fenced).collect()
 }
 
@@ -100,26 +98,20 @@ pub(in crate::planner) fn check_data_loss(parts: &PlanParts, request: &Promote) 
         (AcceptedLoss::Confirm | AcceptedLoss::Any, _) => {}
         (AcceptedLoss::Bytes(limit), Known::Value(lost)) if *lost <= limit => {}
         (AcceptedLoss::Bytes(limit), Known::Value(lost)) => found.push(
-            Objection::new(
-                "loss",
-                ObjectionKind::Permanent,
-                format!(
+            Rule::Loss
+                .permanent(format!(
                     "{from} has {} of unreplicated data ({} transactions)",
                     bytes(*lost),
                     format_lost_transactions(measured)
-                ),
-                format!("at most {} may be lost (--accept-loss)", bytes(limit)),
-            )
-            .hint(format!("bring {from} back, or pass --accept-loss {lost}")),
+                ))
+                .limit(format!("at most {} may be lost (--accept-loss)", bytes(limit)))
+                .hint(format!("bring {from} back, or pass --accept-loss {lost}")),
         ),
         (AcceptedLoss::Bytes(_), Known::Unknown(why)) => found.push(
-            Objection::new(
-                "loss",
-                ObjectionKind::Unknown,
-                format!("unreplicated data on {from} cannot be measured ({why})"),
-                "unknown counts as more than --accept-loss",
-            )
-            .hint(format!("bring {from} back, or pass --accept-loss any")),
+            Rule::Loss
+                .unknown(format!("unreplicated data on {from} cannot be measured ({why})"))
+                .limit("unknown counts as more than --accept-loss")
+                .hint(format!("bring {from} back, or pass --accept-loss any")),
         ),
     }
     if !failed.node_ready && accepted != AcceptedLoss::Confirm {
@@ -188,7 +180,8 @@ pub(in crate::planner) fn fence(
     restart_risk: Option<String>,
 ) -> Vec<Step> {
     // The undo of this run must not remove the fence of an earlier one.
-    let taint = (!situation.has_failover_manager() && !is_fenced(situation, failed)).then(|| set_fence(failed, true));
+    let taint =
+        (!situation.topology.has_failover_manager() && !is_fenced(situation, failed)).then(|| set_fence(failed, true));
     let delete_step = situation.pod(&failed.pod).map(|pod| {
         let pod_ref = ObjectRef::of(&pod.meta);
         let gone = Check::PodGone { pod: pod_ref.clone() };
@@ -318,7 +311,7 @@ fn node_note(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<String
     } else {
         format!("; it has no zone, so do not delete it or tolerate its taint: {pod} would start as a second primary")
     };
-    (!situation.has_failover_manager())
+    (!situation.topology.has_failover_manager())
         .then(|| format!("while {pod} is fenced, no other pod can be scheduled on node/{node} either{risk}"))
 }
 
@@ -363,38 +356,24 @@ pub(in crate::planner) fn find_failed_primary(
         let title = situation.engine.title;
         let measured = format!("failover of {title} is not supported");
         let rule = "the failed primary must not be able to return as a second primary";
-        return Err(Objection::new("noFailover", ObjectionKind::Permanent, measured, rule));
+        return Err(Rule::Unsupported.permanent(measured).limit(rule));
     }
     if let Some(primary) = situation.topology.primaries().next() {
-        return Err(Objection::new(
-            "primaryResponds",
-            ObjectionKind::Permanent,
-            format!("{} is the primary, and responds", primary.pod),
-            "failover can lose data: it is only for a primary that does not respond",
-        )
-        .hint("run a switchover instead, without --failover: it loses no data"));
+        return Err(Rule::PrimaryResponds
+            .permanent(format!("{} is the primary, and responds", primary.pod))
+            .hint("run a switchover instead, without --failover: it loses no data"));
     }
     let unresponsive = unresponsive(situation);
     let identified = identify_primary(situation, &unresponsive, request);
     match (unresponsive.as_slice(), identified) {
         ([one], _) | (_, Some(one)) => locate_failed_primary(situation, one),
-        ([], None) => Err(Objection::new(
-            "noPrimary",
-            ObjectionKind::Permanent,
-            "all members respond, and none is the primary",
-            "failover needs a primary that does not respond",
-        )
+        ([], None) => Err(Rule::NoPrimary.permanent("all members respond, and none is the primary").limit("failover needs a primary that does not respond")
         .hint("run `promote` without --failover: it promotes only a member that has all data")),
-        (several, None) => Err(Objection::new(
-            "unresponsive",
-            ObjectionKind::Unknown,
-            format!("{} do not respond", list(several)),
-            "each of them may be the primary, or have the newest data",
-        )
+        (several, None) => Err(Rule::Unresponsive.unknown(format!("{} do not respond", list(several))).limit("each of them may be the primary, or have the newest data")
         .hint(
             situation
                 .with_answers(|answers| (situation.engine.promoter.as_ref()?.quorum_loss_hint)(answers))
-                .unwrap_or(if situation.has_manual_roles() {
+                .unwrap_or(if situation.topology.has_manual_roles() {
                     "bring other members back first; if no Service selects the primary, name it with --expected-primary"
                 } else {
                     "bring other members back first"
@@ -427,7 +406,7 @@ fn identify_primary<'p>(situation: &Situation<'_>, members: &'p [PodName], reque
         sources.any(|host| is_at(namespace, member.as_str(), None, host) || pod.is_some_and(|pod| pod.is_host(host)))
     };
     // A failover manager needs its quorum.
-    let primary = members.iter().find(is_named).filter(|_| situation.has_manual_roles())?;
+    let primary = members.iter().find(is_named).filter(|_| situation.topology.has_manual_roles())?;
     members
         .iter()
         .filter(|other| *other != primary)
@@ -446,10 +425,9 @@ pub(in crate::planner) fn check_unreachable(situation: &Situation<'_>, failed: &
     (!replicas.is_empty()).then(|| {
         let names = list(&replicas);
         let measured = format!("besides the primary {failed}, {names} cannot be reached");
-        let rule = "an unreachable replica may have newer data than the candidate; this run does not fence it";
-        Objection::new("unreachable", ObjectionKind::Unknown, measured, rule)
+        Rule::Unreachable
+            .unknown(measured)
             .hint(format!("bring {names} back, or make sure that {names} cannot start as a primary"))
-            .allow("unreachable")
     })
 }
 
@@ -463,13 +441,13 @@ pub(in crate::planner) fn check_sources(situation: &Situation<'_>, failed: &PodN
         members.any(|row| is_at(namespace, row.pod.as_str(), ip(&row.pod), host))
             || services.any(|service| service.is_host(host) && selects_only_members(situation, service))
     };
-    let mut replicas = situation.topology.members.iter().filter(|_| situation.has_manual_roles());
+    let mut replicas = situation.topology.members.iter().filter(|_| situation.topology.has_manual_roles());
     replicas.find_map(|replica| {
         let host = replica.source.as_deref().filter(|host| !is_known(host))?;
         let measured = format!("{} replicates from {host}, which is not a member", replica.pod);
         let rule = format!("that server may be the primary instead of {failed}, and it is not fenced");
         let hint = "scale up if the primary was scaled away, or annotate its StatefulSet (docs/databases.md); an IP address may be that of a member's former pod";
-        Some(Objection::new("upstream", ObjectionKind::Permanent, measured, rule).hint(hint).allow(UNKNOWN_ROLE))
+        Some(Rule::UpstreamUnknown.permanent(measured).limit(rule).hint(hint))
     })
 }
 
@@ -482,12 +460,12 @@ pub(in crate::planner) fn check_scaled_away(situation: &Situation<'_>, request: 
         let set = situation.set_of(pod);
         set.ordinal_of(pod).is_some_and(|ordinal| !set.ordinals().contains(&ordinal))
     };
-    let promoted = request.last_promoted.iter().filter(|_| situation.has_manual_roles()).map(|pod| &pod.0);
+    let promoted = request.last_promoted.iter().filter(|_| situation.topology.has_manual_roles()).map(|pod| &pod.0);
     let pod = selected.chain(promoted).find(is_scaled_away)?;
     let measured = format!("{pod} may have been the primary, and was scaled away");
     let rule = "its volume may have the newest data, and it is not fenced";
     let hint = format!("start {pod} again with `kubectl scale`");
-    Some(Objection::new("upstream", ObjectionKind::Permanent, measured, rule).hint(hint).allow(UNKNOWN_ROLE))
+    Some(Rule::UpstreamUnknown.permanent(measured).limit(rule).hint(hint))
 }
 
 /// Whether a Service selects a member, even one without a pod, and no other pod.
@@ -523,7 +501,7 @@ fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<Fa
         if let Some(gap) = snapshot.gap(resource) {
             let measured = format!("{noun} are unknown ({})", gap.why);
             let rule = "the node of the failed primary's volumes must be known to fence it";
-            return Err(Objection::new("notRead", ObjectionKind::Unknown, measured, rule));
+            return Err(Rule::NotRead.unknown(measured).limit(rule));
         }
     }
     let set = situation.set_of(name.as_str());
@@ -538,7 +516,7 @@ fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<Fa
         pinned_node(snapshot, volume)
     };
     let mut nodes: Vec<Option<String>> = claims.iter().map(node_of).collect();
-    if situation.has_failover_manager() {
+    if situation.topology.has_failover_manager() {
         let current_node = situation.pod(name).and_then(|pod| pod.node.as_ref()).map(ToString::to_string);
         nodes.extend(current_node.map(Some));
         nodes.retain(Option::is_some);
@@ -548,26 +526,20 @@ fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<Fa
         "make sure that {name} cannot start, and manually promote the member with the most data (`status -o wide`)"
     );
     let [Some(node)] = nodes.as_slice() else {
-        return Err(Objection::new(
-            "notFenceable",
-            ObjectionKind::Permanent,
-            format!("the volumes of {name} are not pinned to one node"),
-            "a pod that can start on another node cannot be fenced: it could return as a second primary",
-        )
-        .hint(manually));
+        return Err(Rule::Fence
+            .permanent(format!("the volumes of {name} are not pinned to one node"))
+            .limit("a pod that can start on another node cannot be fenced: it could return as a second primary")
+            .hint(manually));
     };
     let Some(node) = snapshot.nodes.iter().find(|one| one.meta.name == *node) else {
-        return Err(Objection::new(
-            "notFenceable",
-            ObjectionKind::Permanent,
-            format!("the volumes of {name} are pinned to {node}, which does not exist"),
-            "the node must be tainted to fence the old primary in case it restarts",
-        ));
+        return Err(Rule::Fence
+            .permanent(format!("the volumes of {name} are pinned to {node}, which does not exist"))
+            .limit("the node must be tainted to fence the old primary in case it restarts"));
     };
-    if set.template.scheduling.tolerates_everything() && !situation.has_failover_manager() {
+    if set.template.scheduling.tolerates_everything() && !situation.topology.has_failover_manager() {
         let measured = format!("{name} tolerates all taints");
         let rule = "a taint must keep the failed primary from returning as a second primary";
-        return Err(Objection::new("notFenceable", ObjectionKind::Permanent, measured, rule).hint(manually));
+        return Err(Rule::Fence.permanent(measured).limit(rule).hint(manually));
     }
     let server = situation.pod(name).filter(|_| node.is_ready()).and_then(|_| member_server(situation, name).ok());
     let running = server.filter(|server| situation.pod(name).is_some_and(|pod| pod.runs(&server.container)));
@@ -613,7 +585,7 @@ mod tests {
         let situation = Situation::new(&cluster.snapshot, &set.meta.uid, None, &criteria).expect("the set");
         let checks = promotion_preconditions(&situation, &failed, vec!["db-2".into()]);
         let goal = Goal::ScaleDown { from: 3, to: 3 };
-        let plan = situation.plan(RunId("one".to_owned()), cluster.snapshot.taken_at, goal, &[]);
+        let plan = situation.plan(RunId("one".to_owned()), cluster.snapshot.taken_at, goal, Vec::new());
         assert_eq!(judge(&checks, &plan, &cluster.snapshot), Verdict::Holds);
         cluster.snapshot.pods.retain(|pod| pod.meta.name != "db-2");
         assert_eq!(judge(&checks, &plan, &cluster.snapshot), Verdict::not_yet("pod db-2 not found"));

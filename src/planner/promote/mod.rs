@@ -10,15 +10,15 @@ use jiff::Timestamp;
 
 pub use self::repair::repair;
 pub(super) use self::role_reset::{declare_hint, start_script};
-use super::objections::without_overridden;
 use super::{Refusal, Situation};
 use crate::analyze::report::{PodState, Rollout, Row};
-use crate::engine::{
-    FailedPrimary, MemberServer, OTHER_MANAGER, OldPrimary, Promotion, PromotionRequest, Redirect, SwitchoverPath,
+use crate::engine::{FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, Redirect, SwitchoverPath};
+use crate::model::{
+    Code, Known, Objection, ObjectionKind, Overrides, Pod, PodName, Probe, Resource, Role, Rule, Severity, SyncState,
+    Workload,
 };
-use crate::model::{Code, Known, Pod, PodName, Probe, Resource, Role, Severity, SyncState, Workload};
 use crate::phrase::{bytes, kubectl, list};
-use crate::plan::{Check, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, WritePause};
+use crate::plan::{Check, Goal, ObjectRef, Plan, RunId, Step, Timeout, WritePause};
 use clients::{ClientRouting, check_route, plan_failover_routing, plan_routing, sessions_note};
 use old_primary::{is_safe_restart_recorded, next_restart_backoff, record_safe_restart, replace_pod};
 
@@ -30,7 +30,7 @@ pub struct Promote {
     /// The member that the latest run has promoted, according to the journals.
     pub last_promoted: Option<PodName>,
     /// The overrides (`--allow`).
-    pub allowed: Vec<String>,
+    pub overrides: Overrides,
     /// The order of the steps (`--wait-for-restart`).
     pub path: SwitchoverPath,
     /// The timeout of each step, if set.
@@ -94,7 +94,7 @@ pub fn promoted_set<'a>(situation: &Situation<'a>, request: &Promote) -> &'a Wor
 /// # Errors
 /// If nothing in this StatefulSet can be promoted now.
 pub fn candidates(situation: &Situation<'_>, request: &Promote) -> Result<Vec<Candidate>, Refusal> {
-    let objections = without_overridden(workload_objections(situation, request), &request.allowed);
+    let objections = request.overrides.remaining(workload_objections(situation, request));
     if !objections.is_empty() {
         return Err(refusal(situation, None, request, objections));
     }
@@ -102,10 +102,10 @@ pub fn candidates(situation: &Situation<'_>, request: &Promote) -> Result<Vec<Ca
     let mut found: Vec<Candidate> = rows
         .map(|row| {
             let objections = match plan_parts(situation, &row.pod, request) {
-                Ok(parts) => candidate_objections(situation, row, request, parts),
+                Ok(parts) => candidate_objections(situation, row, request, &parts),
                 Err(objection) => vec![objection],
             };
-            Candidate { row: row.clone(), objections: without_overridden(objections, &request.allowed) }
+            Candidate { row: row.clone(), objections: request.overrides.remaining(objections) }
         })
         .collect();
     found.sort_by_key(Candidate::rank);
@@ -123,15 +123,15 @@ pub fn promote(
     id: RunId,
     now: Timestamp,
 ) -> Result<Plan, Refusal> {
-    let ranked = candidates(situation, request)?;
+    let of_database = request.overrides.accept(workload_objections(situation, request));
+    let mut accepted = of_database.map_err(|objections| refusal(situation, None, request, objections))?;
     let refuse = |objections| refusal(situation, Some(to), request, objections);
-    let Some(candidate) = ranked.iter().find(|candidate| candidate.row.pod == *to) else {
+    let Some(row) = situation.report.rows.iter().find(|row| row.pod == *to && row.role == Known::Value(Role::Replica))
+    else {
         return Err(refuse(vec![not_a_replica(situation, to)]));
     };
-    if !candidate.is_eligible() {
-        return Err(refuse(candidate.objections.clone()));
-    }
     let parts = plan_parts(situation, to, request).map_err(|objection| refuse(vec![objection]))?;
+    accepted.extend(request.overrides.accept(candidate_objections(situation, row, request, &parts)).map_err(refuse)?);
     if parts.promotion.promote.is_empty() {
         // `--allow` cannot override this: clients must not be sent to a member that is not promoted.
         return Err(refuse(parts.promotion.objections));
@@ -140,20 +140,14 @@ pub fn promote(
     if request.verify_write && parts.promotion.verify_write.is_none() {
         let measured = format!("testing a write to {} is not supported", situation.engine.title);
         objections.push(
-            Objection::new(
-                "noVerify",
-                ObjectionKind::Permanent,
-                measured,
-                "--verify-write needs an engine that supports it",
-            )
-            .hint("omit --verify-write"),
+            Rule::Unsupported
+                .permanent(measured)
+                .limit("--verify-write needs an engine that supports it")
+                .hint("omit --verify-write"),
         );
     }
-    let objections = without_overridden(objections, &request.allowed);
-    if !objections.is_empty() {
-        return Err(refuse(objections));
-    }
-    Ok(assemble_plan(situation, to, request, parts, id, now))
+    accepted.extend(request.overrides.accept(objections).map_err(refuse)?);
+    Ok(Plan { accepted, ..assemble_plan(situation, to, request, parts, id, now) })
 }
 
 /// Returns the probe that measures the unreplicated data of the old primary, and the pod to run it in.
@@ -184,7 +178,7 @@ pub(super) struct PlanParts {
 pub(super) fn request_of(plan: &Plan) -> Option<(&PodName, Promote)> {
     let Goal::Promote { from, to, failover } = &plan.goal else { return None };
     let failover = failover.then_some(AcceptedLoss::Any);
-    Some((to, Promote { expected: from.clone(), failover, allowed: plan.overrides.clone(), ..Promote::default() }))
+    Some((to, Promote { expected: from.clone(), failover, overrides: plan.overrides(), ..Promote::default() }))
 }
 
 /// Runs all checks again, immediately before the promotion starts.
@@ -202,7 +196,7 @@ pub(super) fn recheck(situation: &Situation<'_>, to: &PodName, plan: &Plan) -> V
 /// The risks that the user would have to accept for a switchover that has already started. Its own steps cause other objections.
 pub(super) fn new_risks(situation: &Situation<'_>, to: &PodName, plan: &Plan) -> Vec<Objection> {
     let mut objections = recheck(situation, to, plan);
-    objections.retain(|objection| objection.allow.is_some());
+    objections.retain(Objection::can_be_overridden);
     objections
 }
 
@@ -219,6 +213,10 @@ pub(super) fn plan_parts(situation: &Situation<'_>, to: &PodName, request: &Prom
     engine_request.verify_host = request.verify_write.then(|| clients.service.clone().unwrap_or(direct));
     let mut promotion = situation.with_answers(|answers| situation.engine.promotion(answers, &engine_request));
     promotion.objections.extend(role_reset::check_roles_last(situation, [&engine_request.old_primary.name(), to]));
+    let left_out = engine_request.unreachable.iter().filter(|pod| situation.is_left_behind(pod));
+    promotion.objections.extend(left_out.map(|pod| {
+        Rule::Diverged.permanent(format!("{pod} has not followed the primary, and is left out")).about(pod.clone())
+    }));
     let siblings = engine_request.siblings.iter().map(MemberServer::name).collect();
     Ok(PlanParts {
         old_primary: engine_request.old_primary,
@@ -244,7 +242,7 @@ fn promotion_request<'a>(
     let mut unreachable = Vec::new();
     if request.failover.is_some() {
         unreachable = failover::unreachable_replicas(situation, &from);
-        let is_allowed = situation.has_manual_roles() && request.allowed.iter().any(|word| word == "diverged");
+        let is_allowed = situation.topology.has_manual_roles() && request.overrides.allows(Rule::Diverged);
         let diverged =
             situation.report.rows.iter().map(|row| &row.pod).filter(|pod| *pod != to && situation.is_left_behind(pod));
         unreachable.extend(diverged.filter(|_| is_allowed).cloned());
@@ -285,12 +283,9 @@ fn primary_replaced_by(situation: &Situation<'_>, to: &PodName, request: &Promot
 }
 
 fn unexpected_primary(primary: &PodName, expected: &PodName) -> Objection {
-    Objection::new(
-        "expectedPrimary",
-        ObjectionKind::Permanent,
-        format!("{primary} is the primary"),
-        format!("the expected primary is {expected} (--expected-primary)"),
-    )
+    Rule::ExpectedPrimary
+        .permanent(format!("{primary} is the primary"))
+        .limit(format!("the expected primary is {expected} (--expected-primary)"))
 }
 
 /// The primary, if there is exactly one.
@@ -298,25 +293,13 @@ fn single_primary(situation: &Situation<'_>) -> Result<PodName, Objection> {
     let found: Vec<&PodName> = situation.topology.primaries().map(|member| &member.pod).collect();
     match found.as_slice() {
         [one] => Ok((*one).clone()),
-        [] if is_standby_cluster(situation) => Err(Objection::new(
-            "standbyCluster",
-            ObjectionKind::Permanent,
-            "the StatefulSet replicates from another cluster: no member accepts writes",
-            "a switchover needs a primary that accepts writes",
-        )),
-        [] => Err(Objection::new(
-            "noPrimary",
-            ObjectionKind::Unknown,
-            "no member is known to be the primary",
-            "a switchover needs a primary that responds",
-        )
-        .hint(no_primary_hint(situation))),
-        several => Err(Objection::new(
-            "twoPrimaries",
-            ObjectionKind::Permanent,
-            format!("{} accept writes", list(several)),
-            "a person must decide which one to keep: each may have writes that the others do not have",
-        )),
+        [] if is_standby_cluster(situation) => Err(Rule::Unsupported
+            .permanent("the StatefulSet replicates from another cluster: no member accepts writes")
+            .limit("a switchover needs a primary that accepts writes")),
+        [] => Err(Rule::NoPrimary.unknown("no member is known to be the primary").hint(no_primary_hint(situation))),
+        several => Err(Rule::TwoPrimaries
+            .permanent(format!("{} accept writes", list(several)))
+            .limit("a person must decide which one to keep: each may have writes that the others do not have")),
     }
 }
 
@@ -342,14 +325,7 @@ fn no_primary_hint(situation: &Situation<'_>) -> String {
 pub(super) fn member_server(situation: &Situation<'_>, name: &PodName) -> Result<MemberServer, Objection> {
     let row = situation.report.rows.iter().find(|row| row.pod == *name);
     let pod: Option<&Pod> = situation.pod(name);
-    let missing = || {
-        Objection::new(
-            "notReady",
-            ObjectionKind::Transient,
-            format!("{name} has no running pod"),
-            "all members must respond",
-        )
-    };
+    let missing = || Rule::NotReady.transient(format!("{name} has no running pod")).limit("all members must respond");
     let pod = pod.ok_or_else(missing)?;
     let container = situation.container(pod).ok_or_else(missing)?;
     Ok(MemberServer { pod: ObjectRef::of(&pod.meta), container, host: row.and_then(|row| row.dns.clone()) })
@@ -359,16 +335,11 @@ pub(super) fn member_server(situation: &Situation<'_>, name: &PodName) -> Result
 fn common_objections(situation: &Situation<'_>) -> Vec<Objection> {
     let mut found = Vec::new();
     if situation.statefulsets().any(|set| set.meta.deleting.is_some()) {
-        found.push(Objection::new(
-            "deleting",
-            ObjectionKind::Permanent,
-            "the StatefulSet is being deleted",
-            "it can no longer be changed",
-        ));
+        found.push(Rule::Deleting.permanent("the StatefulSet is being deleted"));
     }
     if let Some(gap) = situation.snapshot.gap(Resource::Pods) {
         let measured = format!("pods are unknown ({})", gap.why);
-        found.push(Objection::new("notRead", ObjectionKind::Unknown, measured, "unknown counts as unsafe"));
+        found.push(Rule::NotRead.unknown(measured));
     }
     found.extend(check_owner(situation));
     found.extend(situation.sets.iter().find_map(|(_, head)| check_rollout(situation, &head.rollout)));
@@ -390,7 +361,7 @@ fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Obje
     if situation.topology.is_peer_cluster() {
         let title = situation.topology.title.as_deref().unwrap_or(situation.engine.title);
         let measured = format!("{title} has no primary: all members are peers");
-        let no_primary = Objection::new("peers", ObjectionKind::Permanent, measured, "only a replica can be promoted");
+        let no_primary = Rule::Unsupported.permanent(measured).limit("only a replica can be promoted");
         let default_hint = "to move clients to another member, change the Service or proxy in front of it";
         found.push(no_primary.hint(situation.engine.leader_transfer_hint.unwrap_or(default_hint)));
         return found;
@@ -424,23 +395,21 @@ fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Obje
 fn check_queried(situation: &Situation<'_>) -> Option<Objection> {
     let (pod, obstacle) = situation.topology.members.iter().find_map(|one| Some((&one.pod, one.obstacle.as_ref()?)))?;
     let measured = format!("{pod} cannot be queried: {obstacle}");
-    Some(Objection::new("notQueried", ObjectionKind::Permanent, measured, "it may be a working primary"))
+    Some(Rule::NotQueried.permanent(measured))
 }
 
 /// Why the installation allows no other primary than this one, whatever the state of its members is.
-pub(super) fn why_primary_stays(situation: &Situation<'_>, primary: &PodName, allowed: &[String]) -> Option<String> {
-    if !situation.has_manual_roles() {
+pub(super) fn why_primary_stays(situation: &Situation<'_>, primary: &PodName, overrides: &Overrides) -> Option<String> {
+    let has_others = situation.report.rows.iter().any(|row| row.wanted && row.pod != *primary);
+    // Another manager may promote a member while the primary is down.
+    if !situation.topology.has_manual_roles() || !has_others || situation.other_manager().is_some() {
         return None;
     }
-    let others = || situation.report.rows.iter().filter(|row| row.wanted && row.pod != *primary);
-    // Such a manager may promote another member while the primary is down.
-    let has_other_manager = others()
-        .filter_map(|row| plan_parts(situation, &row.pod, &Promote::default()).ok())
-        .any(|parts| parts.promotion.objections.iter().any(|objection| objection.code == OTHER_MANAGER));
-    let by_route = || without_overridden(check_route(situation, situation.pod(primary)?), allowed).into_iter().next();
+    let by_route = || overrides.remaining(check_route(situation, situation.pod(primary)?)).into_iter().next();
     let why = role_reset::check_fixed_roles(situation).or_else(by_route)?;
-    let alternative = why.allow.map(|word| format!(" (--allow {word} switches over nevertheless)")).unwrap_or_default();
-    (others().next().is_some() && !has_other_manager).then(|| why.measured + &alternative)
+    let alternative =
+        why.rule.allow().map(|word| format!(" (--allow {word} switches over nevertheless)")).unwrap_or_default();
+    Some(why.measured + &alternative)
 }
 
 /// A member with an unknown role may accept writes.
@@ -449,12 +418,9 @@ fn check_roles_known(situation: &Situation<'_>, except: &[PodName]) -> Vec<Objec
     let unknown = unknown.filter(|row| !except.contains(&row.pod));
     unknown
         .map(|row| {
-            Objection::new(
-                "roleUnknown",
-                ObjectionKind::Unknown,
-                format!("role of {} unknown ({})", row.pod, row.role.why().unwrap_or_default()),
-                "a member with an unknown role may accept writes",
-            )
+            Rule::RoleUnknown
+                .unknown(format!("role of {} unknown ({})", row.pod, row.role.why().unwrap_or_default()))
+                .limit("a member with an unknown role may accept writes")
         })
         .collect()
 }
@@ -464,13 +430,10 @@ fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
     // Patroni itself decides who is the primary, also if an operator created the StatefulSet.
     let switch = owner.switch.as_ref().filter(|_| situation.engine.name != "patroni")?;
     Some(
-        Objection::new(
-            "owner",
-            ObjectionKind::Permanent,
-            format!("managed by {} ({})", owner.title, owner.by),
-            "the operator would revert the roles, or create a second primary",
-        )
-        .hint(switch.clone()),
+        Rule::Owner
+            .permanent(format!("managed by {} ({})", owner.title, owner.by))
+            .limit("the operator would revert the roles, or create a second primary")
+            .hint(switch.clone()),
     )
 }
 
@@ -482,7 +445,7 @@ fn check_rollout(situation: &Situation<'_>, rollout: &Rollout) -> Option<Objecti
     };
     let rule = "pods must not be replaced during a promotion";
     Some(
-        Objection::new("rollout", ObjectionKind::Transient, measured, rule).hint(format!(
+        Rule::Rollout.transient(measured).limit(rule).hint(format!(
             "finish the rollout first with `{}`; --to-revision goes back",
             situation.command("rollout", "")
         )),
@@ -496,7 +459,7 @@ fn not_a_replica(situation: &Situation<'_>, name: &PodName) -> Objection {
         Some(Known::Value(role)) => format!("{name} has the role {}", role.word()),
         Some(Known::Unknown(why)) => format!("role of {name} unknown ({why})"),
     };
-    Objection::new("noReplica", ObjectionKind::Permanent, measured, "only a replica can be promoted")
+    Rule::NoReplica.permanent(measured)
 }
 
 fn refusal(situation: &Situation<'_>, to: Option<&PodName>, request: &Promote, objections: Vec<Objection>) -> Refusal {
@@ -585,14 +548,14 @@ fn assemble_plan(
         failed_at: failed_primary.and_then(|failed| failover::failed_at(situation, failed)),
         can_wait_from: failed_primary.filter(|failed_primary| !failed_primary.node_ready).map(|_| goal_reached_index),
         steps,
-        ..situation.plan(id, now, goal, &request.allowed)
+        ..situation.plan(id, now, goal, Vec::new())
     }
 }
 
 /// Notes on the replicas that the plan does not attach to the new primary.
 fn left_out_notes(situation: &Situation<'_>, unreachable: &[PodName], to: &PodName) -> Vec<String> {
     let outside = situation.topology.members_without_pod.value().into_iter().flatten();
-    let outside = outside.filter(|_| situation.has_manual_roles()).map(|name| {
+    let outside = outside.filter(|_| situation.topology.has_manual_roles()).map(|name| {
         format!("replica {name} is not a pod of the StatefulSet, and is not changed: make it replicate from {to}")
     });
     unreachable.iter().map(|replica| failover::unreachable_note(situation, replica, to)).chain(outside).collect()
@@ -609,7 +572,7 @@ fn finish(steps: &mut [Step], to: &PodName, request: &Promote) {
 }
 
 /// The checks of one candidate, those of the engine last.
-fn candidate_objections(situation: &Situation<'_>, row: &Row, request: &Promote, parts: PlanParts) -> Vec<Objection> {
+fn candidate_objections(situation: &Situation<'_>, row: &Row, request: &Promote, parts: &PlanParts) -> Vec<Objection> {
     let mut found = Vec::new();
     // A replica may be NotReady only because it has no primary to replicate from. Promoting it resolves that.
     let orphaned = request.failover.is_some() && parts.promotion.redirect == Redirect::ByFailoverManager;
@@ -620,25 +583,18 @@ fn candidate_objections(situation: &Situation<'_>, row: &Row, request: &Promote,
             PodState::Missing | PodState::Ready => "pod not found",
         };
         let measured = format!("{} is not ready: {why}", row.pod);
-        found.push(Objection::new(
-            "notReady",
-            ObjectionKind::Transient,
-            measured,
-            "Services only send clients to ready pods",
-        ));
+        found.push(Rule::NotReady.transient(measured).limit("Services only send clients to ready pods"));
     }
     if request.failover.is_none() {
         found.extend(check_lag(situation, row));
     }
     if let Some(finding) = situation.topology.finding_about(&row.pod, Code::ReplicaIncomplete) {
-        let rule = "the new primary must have all data";
         let kind =
             if finding.severity == Severity::Critical { ObjectionKind::Permanent } else { ObjectionKind::Transient };
-        found.push(Objection::new("incomplete", kind, &finding.message, rule));
+        found.push(Rule::Incomplete.objection(kind, &finding.message));
     }
     found.extend(role_reset::check_persistent(situation, &row.pod));
-    found.extend(parts.clients.objections);
-    found.extend(parts.promotion.objections);
+    found.extend(parts.clients.objections.iter().chain(&parts.promotion.objections).cloned());
     found
 }
 
@@ -647,13 +603,10 @@ fn check_lag(situation: &Situation<'_>, row: &Row) -> Option<Objection> {
     let limit = situation.max_lag_bytes;
     match row.lag.as_ref().map(|lag| &lag.bytes) {
         Some(Known::Value(lag)) if *lag > limit => Some(
-            Objection::new(
-                "lag",
-                ObjectionKind::Transient,
-                format!("{} is {} behind the primary", row.pod, bytes(*lag)),
-                format!("at most {} (--max-lag): writes pause until it has caught up", bytes(limit)),
-            )
-            .hint("wait, or raise --max-lag"),
+            Rule::Lag
+                .transient(format!("{} is {} behind the primary", row.pod, bytes(*lag)))
+                .limit(format!("at most {} (--max-lag): writes pause until it has caught up", bytes(limit)))
+                .hint("wait, or raise --max-lag"),
         ),
         Some(Known::Value(_)) => None,
         Some(Known::Unknown(why)) => Some(unknown_lag(row, why)),
@@ -662,10 +615,5 @@ fn check_lag(situation: &Situation<'_>, row: &Row) -> Option<Objection> {
 }
 
 fn unknown_lag(row: &Row, why: &str) -> Objection {
-    Objection::new(
-        "lag",
-        ObjectionKind::Unknown,
-        format!("lag of {} unknown ({why})", row.pod),
-        "unknown counts as unsafe",
-    )
+    Rule::Lag.unknown(format!("lag of {} unknown ({why})", row.pod)).limit("unknown counts as unsafe")
 }

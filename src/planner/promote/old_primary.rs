@@ -58,7 +58,7 @@ pub(in crate::planner) fn replace_pod(
         && !set.claim_templates.is_empty()
         && set.template.ephemeral_volumes.is_empty()
         && (set.keeps_role()
-            || !situation.has_manual_roles()
+            || !situation.topology.has_manual_roles()
             || set.init_writers(&situation.container(pod)?).is_empty());
     // With OrderedReady, the controller creates no pod while another one is not ready.
     let are_ready = situation.report.head.ready == set.replicas;

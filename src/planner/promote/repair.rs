@@ -7,11 +7,8 @@ use jiff::Timestamp;
 use super::clients::repair_routing;
 use super::{Promote, check_roles_known, common_objections, failover, member_server, unexpected_primary};
 use crate::engine::{FailedPrimary, MemberServer, Promotion, RepairRequest};
-use crate::model::PodName;
-use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, Objection, ObjectionKind, Plan, Run, RunId, Step, Timeout, Undo, When,
-};
-use crate::planner::objections::without_overridden;
+use crate::model::{Objection, PodName, Rule};
+use crate::plan::{AppliedWhen, Check, Effect, Goal, Plan, Run, RunId, Step, Timeout, Undo, When};
 use crate::planner::{Refusal, Situation};
 
 /// Plans a repair with `to` as the primary. It is promoted if no member is the primary. `abandoned` is a promotion that may have
@@ -59,15 +56,12 @@ pub fn repair(
             return unexpected_primary(to, expected);
         }
         let rule = format!("the expected primary is {expected} (--expected-primary)");
-        Objection::new("expectedPrimary", ObjectionKind::Permanent, "no member is the primary", rule)
+        Rule::ExpectedPrimary.permanent("no member is the primary").limit(rule)
     }));
-    let objections = without_overridden(objections, &request.allowed);
-    if !objections.is_empty() {
-        return Err(Refusal {
-            operation: format!("{}, repair with {to} as the primary", situation.display()),
-            objections,
-        });
-    }
+    let accepted = request.overrides.accept(objections).map_err(|objections| Refusal {
+        operation: format!("{}, repair with {to} as the primary", situation.display()),
+        objections,
+    })?;
     for (index, step) in steps.iter_mut().enumerate() {
         step.timeout = request.step_timeout.unwrap_or(step.timeout);
         if index < promotions {
@@ -85,7 +79,7 @@ pub fn repair(
         confirmations,
         can_wait_from,
         steps,
-        ..situation.plan(id, now, goal, &request.allowed)
+        ..situation.plan(id, now, goal, accepted)
     }))
 }
 
@@ -129,9 +123,10 @@ fn check_promoted(situation: &Situation<'_>, abandoned: &Run, fenced: &FailedPri
     (is_blocked && abandoned.has_started_point_of_no_return()).then(|| {
         let measured = format!("{to} was promoted by run {}, and has no running pod", abandoned.plan.id);
         let limit = format!("{to} could start as a second primary once {} has rejoined", fenced.pod);
-        Objection::new("roleUnknown", ObjectionKind::Unknown, measured, limit)
+        Rule::RoleUnconfirmed
+            .unknown(measured)
+            .limit(limit)
             .hint(format!("first save the data of {to}, and delete its PVCs so that it is re-cloned"))
-            .allow("unknown-role")
     })
 }
 
@@ -146,9 +141,10 @@ fn check_same_volumes(
     (!situation.has_planned_claims(&abandoned.plan, situation.pod(to)?)).then(|| {
         let measured = format!("{to} has new PVCs since run {}, and may have started empty", abandoned.plan.id);
         let rule = format!("the fenced {} may have the only copy of the data", fenced.pod);
-        Objection::new("emptyPrimary", ObjectionKind::Unknown, measured, rule)
+        Rule::EmptyPrimary
+            .unknown(measured)
+            .limit(rule)
             .hint(format!("first check that {to} has the data, or save the data of {}", fenced.pod))
-            .allow("empty-primary")
     })
 }
 
@@ -160,7 +156,8 @@ fn engine_steps(
 ) -> Option<Promotion> {
     let (to, blocked) = (primary.name(), blocked_members(situation, fenced));
     let has_other_primary = situation.topology.primaries().any(|member| member.pod != to);
-    if has_other_primary || !situation.has_manual_roles() || !check_roles_known(situation, &blocked).is_empty() {
+    if has_other_primary || !situation.topology.has_manual_roles() || !check_roles_known(situation, &blocked).is_empty()
+    {
         return None;
     }
     let replicas = other_members(situation, &to).filter(|pod| !blocked.contains(pod));
@@ -190,7 +187,9 @@ fn common_steps(
     let others = situation.topology.primaries().filter(|member| member.pod != *to && !situation.is_sharded());
     objections.extend(others.map(|other| {
         let measured = format!("{to} and {} both accept writes", other.pod);
-        Objection::new("twoPrimaries", ObjectionKind::Permanent, measured, "each may have data that the other lacks")
+        Rule::TwoPrimaries
+            .permanent(measured)
+            .limit("each may have data that the other lacks")
             .hint("stop the writes to one of them, save its data, and re-clone it")
     }));
     let Some(run) = abandoned else {

@@ -3,20 +3,20 @@
 use std::collections::BTreeMap;
 
 use crate::analyze::report::Row;
-use crate::model::{PodName, Workload};
+use crate::model::{Authority, Objection, PodName, RoleVariable, Rule, Workload};
 use crate::phrase::{kubectl, list};
-use crate::plan::{Objection, ObjectionKind};
 use crate::planner::Situation;
-
-const KEEPS_ROLE: &str =
-    "a new pod must keep the role of its member: otherwise the old roles return, and writes are lost";
 
 /// Refuses if a template sets the roles. No declaration changes that.
 pub(super) fn check_fixed_roles(situation: &Situation<'_>) -> Option<Objection> {
-    situation.engine.promoter.as_ref()?;
-    let (set, variable) = situation.statefulsets().find_map(|set| Some((set, set.role_variable()?)))?;
-    let measured = format!("the template of {} sets the role at every start (variable {variable})", set.display());
-    Some(Objection::new("fixedRoles", ObjectionKind::Permanent, measured, KEEPS_ROLE))
+    let (Authority::Template(variable) | Authority::Manager(Some(variable))) = &situation.topology.authority else {
+        return None;
+    };
+    let RoleVariable { set, name } = variable;
+    Some(
+        Rule::RoleKept
+            .permanent(format!("the template of statefulset/{set} sets the role at every start (variable {name})")),
+    )
 }
 
 /// Refuses unless the roles of these members are known to last. Many start scripts set them by ordinal, and cannot be read.
@@ -30,9 +30,12 @@ pub(super) fn check_roles_last<'m>(
         let several = (sets.len() > 1).then(|| "the members are in different StatefulSets".to_owned());
         let why = start_script(situation, set).or(several)?;
         let measured = format!("the template of {} may set a role: {why}", set.display());
-        Some(Objection::new("roleReset", ObjectionKind::Unknown, measured, KEEPS_ROLE).hint(declare_hint(set)))
+        Some(Rule::RoleUndeclared.unknown(measured).hint(declare_hint(set)))
     };
-    sets.values().filter(|set| situation.has_manual_roles() && !set.keeps_role()).filter_map(objection).collect()
+    sets.values()
+        .filter(|set| situation.topology.has_manual_roles() && !set.keeps_role())
+        .filter_map(objection)
+        .collect()
 }
 
 /// Describes the code of a template that runs before its server, and could set its role.
@@ -53,8 +56,7 @@ pub(in crate::planner) fn check_persistent(situation: &Situation<'_>, member: &P
     let rows = || situation.report.rows.iter();
     (rows().any(has_claims) && rows().any(|row| row.pod == *member && !has_claims(row))).then(|| {
         let measured = format!("{member} has no PVC");
-        Objection::new("noClaim", ObjectionKind::Permanent, measured, "the data of the primary must survive its pod")
-            .allow("empty-primary")
+        Rule::EmptyPrimary.permanent(measured).limit("the data of the primary must survive its pod")
     })
 }
 

@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use super::{CONTROLLER_TIMEOUT, check_gitops, check_operator, check_revision, members, refusal};
-use crate::model::{ContainerName, PodName, UpdateStrategy, is_same_quantity, parse_quantity};
-use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, Objection, Plan, ResizeEffect, Resized, Resources, RestartCheck, RunId, Step,
-    Timeout, Undo, WorkloadRef,
+use super::{CONTROLLER_TIMEOUT, check_gitops, check_operator, check_revision, members};
+use crate::model::{
+    ContainerName, Objection, Overrides, PodName, Rule, UpdateStrategy, is_same_quantity, parse_quantity,
 };
-use crate::planner::objections::{check_not_deleting, check_required_reads, without_overridden};
+use crate::plan::{
+    AppliedWhen, Check, Effect, Goal, Plan, ResizeEffect, Resized, Resources, RestartCheck, RunId, Step, Timeout, Undo,
+    WorkloadRef,
+};
+use crate::planner::objections::{check_not_deleting, check_required_reads};
 use crate::planner::restart::hold_step;
 use crate::planner::{Refusal, Situation};
 
@@ -34,7 +36,7 @@ pub struct ContainerResize {
     /// The new requests, and the limits that the user has given.
     pub to: Resources,
     /// The overrides (`--allow`).
-    pub allowed: Vec<String>,
+    pub overrides: Overrides,
     /// The timeout of each step, if set.
     pub step_timeout: Option<Timeout>,
 }
@@ -68,30 +70,36 @@ fn objections(sizes: &ContainerSizes, to: &Resources) -> Vec<Objection> {
         if !old.requests.contains_key(name) || limit.is_some() && !old.limits.contains_key(name) {
             let missing = if old.requests.contains_key(name) { "limit" } else { "request" };
             let rule = "a value that is added in place could not be removed again";
-            found.push(refusal("resources", format!("the template has no {name} {missing}"), rule).hint(USE_ROLLOUT));
+            found.push(
+                Rule::Resources
+                    .permanent(format!("the template has no {name} {missing}"))
+                    .limit(rule)
+                    .hint(USE_ROLLOUT),
+            );
         }
         if let Some(limit) = limit.filter(|limit| parse_quantity(limit) < parse_quantity(request)) {
             let measured = format!("the {name} limit would be {limit}, less than {request}");
             found.push(
-                refusal("resources", measured, "a request cannot exceed its limit")
+                Rule::Resources
+                    .permanent(measured)
+                    .limit("a request cannot exceed its limit")
                     .hint(format!("pass --{name} REQUEST:LIMIT")),
             );
         }
         if sizes.restarts_for.contains(name) {
             let measured = format!("the resizePolicy restarts the container for {name}");
             found.push(
-                refusal("resizePolicy", measured, "members restart only in the order of roles").hint(USE_ROLLOUT),
+                Rule::Resources
+                    .permanent(measured)
+                    .limit("members restart only in the order of roles")
+                    .hint(USE_ROLLOUT),
             );
         }
     }
     let new = amount(to.limits.get("memory"));
     if let Some((pod, _)) = sizes.pods.iter().find(|(_, old)| new.is_some() && new < amount(old.limits.get("memory"))) {
-        let objection = refusal(
-            "memory",
-            format!("the memory limit of {pod} would be lower"),
-            "the server does not release its buffers or its heap",
-        );
-        found.push(objection.hint("lower these settings first").allow("less-memory"));
+        let objection = Rule::LessMemory.permanent(format!("the memory limit of {pod} would be lower"));
+        found.push(objection.hint("lower these settings first"));
     }
     found
 }
@@ -117,10 +125,10 @@ pub fn resize_containers(
         situation,
         "if it reverts the template, the controller restarts the pods from the highest ordinal",
     ));
-    let objections = without_overridden(found, &request.allowed);
-    if !objections.is_empty() {
-        return Err(Refusal { operation: format!("{}, resize", situation.display()), objections });
-    }
+    let accepted = request
+        .overrides
+        .accept(found)
+        .map_err(|objections| Refusal { operation: format!("{}, resize", situation.display()), objections })?;
     let previous = |old: &Resources| {
         let mut old = old.clone();
         old.requests.retain(|name, _| to.requests.contains_key(name));
@@ -156,7 +164,7 @@ pub fn resize_containers(
         summary,
         notes: notes(situation, &to),
         steps,
-        ..situation.plan(id, now, Goal::Resize(Resized::Containers), &request.allowed)
+        ..situation.plan(id, now, Goal::Resize(Resized::Containers), accepted)
     })
 }
 

@@ -3,12 +3,12 @@
 use jiff::Timestamp;
 
 use super::fit::own_usage;
-use super::{claim_of, members, orphaned_claims, refusal};
-use crate::model::{Claim, Expansion, Known, PodName, Resource};
+use super::{claim_of, members, orphaned_claims};
+use crate::model::{Claim, Expansion, Known, Objection, PodName, Resource, Rule, Verdict};
 use crate::phrase::{bytes, clause, kubectl, quantity};
 use crate::plan::{
-    Check, Effect, Goal, ObjectRef, Objection, Plan, ResizeCheck, ResizeEffect, Resized, RestartKind, RunId, Step,
-    StorageChange, Timeout, Undo, Verdict,
+    Check, Effect, Goal, ObjectRef, Plan, ResizeCheck, ResizeEffect, Resized, RestartKind, RunId, Step, StorageChange,
+    Timeout, Undo,
 };
 use crate::planner::{Restart, Situation};
 
@@ -44,7 +44,7 @@ pub(super) fn objections(situation: &Situation<'_>, storage: &StorageChange) -> 
         .into_iter()
         .filter_map(|claim| check_claim(situation, storage, claim))
         .collect();
-    found.dedup_by(|one, other| one.rule == other.rule);
+    found.dedup_by(|one, other| one.limit == other.limit);
     found
 }
 
@@ -60,7 +60,7 @@ pub(super) fn check_claim(situation: &Situation<'_>, storage: &StorageChange, cl
     let (Some(requested), Some(capacity), None) = (claim.requested_bytes, claim.capacity_bytes, claim.meta.deleting)
     else {
         let state = if claim.meta.deleting.is_some() { "terminating" } else { &claim.phase };
-        return Some(refusal("claim", format!("pvc/{name} is {state}"), "the PVC must be Bound"));
+        return Some(Rule::Claim.permanent(format!("pvc/{name} is {state}")));
     };
     match claim.expansion() {
         // Kubernetes accepts a smaller request after such a failure.
@@ -69,20 +69,18 @@ pub(super) fn check_claim(situation: &Situation<'_>, storage: &StorageChange, cl
             let measured = format!("the expansion of pvc/{name} to {} has failed: {}", bytes(requested), clause(why));
             let hint =
                 format!("fix that, or request less than the driver has refused, or {}", copy(" --storage-class CLASS"));
-            Some(refusal("resize", measured, "the earlier expansion must succeed first").hint(hint))
+            Some(Rule::Resize.permanent(measured).limit("the earlier expansion must succeed first").hint(hint))
         }
         _ if size == requested => None,
         Expansion::InProgress(_) | Expansion::AwaitsNode { .. } if is_mounted(situation, claim) || size < requested => {
-            let objection = refusal(
-                "resize",
-                format!("pvc/{name} is being expanded to {}", bytes(requested)),
-                "one expansion at a time",
-            );
+            let objection = Rule::Resize
+                .permanent(format!("pvc/{name} is being expanded to {}", bytes(requested)))
+                .limit("one expansion at a time");
             Some(objection.hint(format!("finish it with --size {}", quantity(requested))))
         }
         _ if size < capacity.max(requested) => {
             let measured = format!("pvc/{name} has {}, more than {}", bytes(capacity), bytes(size));
-            Some(refusal("size", measured, "a volume cannot shrink").hint(copy("")))
+            Some(Rule::Fit.permanent(measured).limit("a volume cannot shrink").hint(copy("")))
         }
         // Without the permission to read classes, the dry run of the patch decides.
         _ if situation.snapshot.gap(Resource::Classes).is_some() => None,
@@ -90,8 +88,9 @@ pub(super) fn check_claim(situation: &Situation<'_>, storage: &StorageChange, cl
             let mut classes = situation.snapshot.classes.iter();
             let measured =
                 format!("StorageClass {} does not allow expansion", claim.class.as_deref().unwrap_or("\"\""));
-            (!classes.any(|class| Some(&class.meta.name) == claim.class.as_ref() && class.expandable))
-                .then(|| refusal("class", measured, "the class must have allowVolumeExpansion").hint(copy("")))
+            (!classes.any(|class| Some(&class.meta.name) == claim.class.as_ref() && class.expandable)).then(|| {
+                Rule::Class.permanent(measured).limit("the class must have allowVolumeExpansion").hint(copy(""))
+            })
         }
     }
 }
@@ -124,7 +123,8 @@ pub fn check_quotas(
         let needed = u64::try_from(needed).unwrap_or(u64::MAX);
         let measured = format!("the PVCs need {} more", bytes(needed));
         let rule = format!("resourcequota/{} has {} left", quota.name, bytes(quota.free_bytes));
-        (needed > quota.free_bytes).then(|| refusal("quota", measured, &rule).hint("raise the quota, or request less"))
+        (needed > quota.free_bytes)
+            .then(|| Rule::Fit.permanent(measured).limit(&rule).hint("raise the quota, or request less"))
     })
 }
 
@@ -163,7 +163,7 @@ pub(in crate::planner) fn plan_expansion(
             "only if the driver needs it, a second plan restarts the members in the order of roles".to_owned(),
         ],
         steps: [first, others].into_iter().filter(|claims| !claims.is_empty()).map(step).collect(),
-        ..situation.plan(id, now, Goal::Resize(Resized::Volumes), &restart.allowed)
+        ..situation.plan(id, now, Goal::Resize(Resized::Volumes), Vec::new())
     })
 }
 

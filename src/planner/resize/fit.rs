@@ -1,9 +1,8 @@
 //! Whether the data of a volume fits into a new one.
 
-use super::refusal;
-use crate::model::{Answer, Claim, Probe, VolumeUsage};
+use crate::model::{Answer, Claim, Objection, Probe, Rule, VolumeUsage};
 use crate::phrase::{bytes, quantity};
-use crate::plan::{Objection, ObjectionKind, RelocatedClaim, Relocation};
+use crate::plan::{RelocatedClaim, Relocation};
 use crate::planner::Situation;
 
 /// How much of a smaller volume the data may fill. The file system needs some of it, and `status` warns from 85%.
@@ -50,10 +49,11 @@ pub fn check_fit(situation: &Situation<'_>, relocated: &RelocatedClaim, answer: 
     let rule = format!("the data may fill {percent}% of {}", bytes(size));
     let Some(used) = reported_bytes(situation, relocated).or_else(|| measured_bytes(answer?)) else {
         let measured = format!("neither the kubelet nor `du` reports the usage of pvc/{name}");
-        return (percent < 100).then(|| Objection::new("fit", ObjectionKind::Unknown, measured, rule));
+        return (percent < 100).then(|| Rule::Fit.unknown(measured).limit(rule));
     };
     let needed = (used / percent).saturating_mul(100);
     let unit = if needed > 1 << 30 { 1 << 30 } else { 1 << 20 };
     let hint = format!("pass at least --size {}", quantity(needed.div_ceil(unit).saturating_mul(unit)));
-    (needed > size).then(|| refusal("fit", format!("pvc/{name} has {} of data", bytes(used)), &rule).hint(hint))
+    (needed > size)
+        .then(|| Rule::Fit.permanent(format!("pvc/{name} has {} of data", bytes(used))).limit(&rule).hint(hint))
 }

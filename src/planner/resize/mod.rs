@@ -9,14 +9,13 @@ mod fit;
 
 use jiff::Timestamp;
 
-use super::judge::judge_objections;
-use super::objections::{check_not_deleting, check_required_reads, check_rollout, without_overridden};
-use super::{Action, Restart, Situation};
-use crate::model::{Claim, ClaimPolicy, ClaimTemplate, PodName};
+use super::objections::{check_not_deleting, check_required_reads, check_rollout};
+use super::{Action, Restart, Schedule, Situation};
+use crate::model::{Claim, ClaimPolicy, ClaimTemplate, Objection, PodName, Rule, Verdict};
 use crate::phrase::{kubectl, list, quantity};
 use crate::plan::{
-    AppliedWhen, Effect, Goal, Objection, ObjectionKind, Plan, RecreateStage, Recreation, ResizeCheck, ResizeEffect,
-    Resized, RestartKind, Reversal, RunId, Step, StorageChange, Timeout, Undo, Verdict,
+    AppliedWhen, Effect, Goal, Plan, RecreateStage, Recreation, ResizeCheck, ResizeEffect, Resized, RestartKind,
+    Reversal, RunId, Step, StorageChange, Timeout, Undo,
 };
 pub use containers::{ContainerResize, ContainerSizes, resize_containers};
 pub use expansion::{Quota, check_quotas};
@@ -25,10 +24,6 @@ pub use fit::{check_fit, usage_probe};
 
 /// The timeout for a controller to react.
 const CONTROLLER_TIMEOUT: Timeout = Timeout::seconds(120);
-
-fn refusal(code: &'static str, measured: String, rule: &str) -> Objection {
-    Objection::new(code, ObjectionKind::Permanent, measured, rule)
-}
 
 fn template<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Option<&'a ClaimTemplate> {
     situation.workload.claim_templates.iter().find(|template| template.name == storage.volume.template)
@@ -73,8 +68,8 @@ pub(super) fn outline(
     situation: &Situation<'_>,
     restart: &Restart,
     storage: &StorageChange,
-    pod_actions: impl FnOnce() -> Result<Vec<Action>, Vec<Objection>>,
-) -> Result<Vec<Action>, Vec<Objection>> {
+    pod_actions: impl FnOnce() -> Result<Schedule, Vec<Objection>>,
+) -> Result<Schedule, Vec<Objection>> {
     let is_expansion = restart.rolling.kind == RestartKind::Expansion;
     let recreates = !storage.keeps_template
         && template(situation, storage).is_some_and(|old| !storage.volume.is_met(old.size_bytes, old.class.as_ref()));
@@ -92,23 +87,21 @@ pub(super) fn outline(
             objection
         }));
     }
-    let objections = without_overridden(objections, &restart.allowed);
-    if !objections.is_empty() {
-        return Err(objections);
-    }
+    let mut accepted = restart.overrides.accept(objections)?;
     let expands = is_expansion && !expansion::remaining(situation, storage).is_empty();
-    let actions = if expands { vec![Action::Expand] } else { pod_actions()? };
+    let actions = if expands {
+        vec![Action::Expand]
+    } else {
+        let schedule = pod_actions()?;
+        accepted.extend(schedule.accepted);
+        schedule.actions
+    };
     let remounted = members(situation).into_iter().find(|member| needs_remount(situation, storage, member));
     if let Some(member) = remounted.filter(|_| is_expansion && actions.is_empty()) {
         let measured = format!("the file system of {member} has not grown after its restart");
-        return Err(vec![Objection::new(
-            "resize",
-            ObjectionKind::Transient,
-            measured,
-            "all volumes must have the new size",
-        )]);
+        return Err(vec![Rule::Resize.transient(measured).limit("all volumes must have the new size")]);
     }
-    Ok(actions.into_iter().chain(recreates.then_some(Action::Recreate)).collect())
+    Ok(Schedule { actions: actions.into_iter().chain(recreates.then_some(Action::Recreate)).collect(), accepted })
 }
 
 /// Refuses a StatefulSet that an operator would change back. `field` returns the place of the `setting` in its resource.
@@ -118,8 +111,9 @@ fn check_operator(
     field: fn(&crate::analyze::report::Owner) -> Option<String>,
 ) -> Option<Objection> {
     let owner = situation.report.head.owner.as_ref().filter(|owner| owner.reverts && !owner.is_gitops)?;
-    let objection =
-        refusal("owner", format!("managed by {} ({})", owner.title, owner.by), &format!("the operator sets {setting}"));
+    let objection = Rule::Owner
+        .permanent(format!("managed by {} ({})", owner.title, owner.by))
+        .limit(&format!("the operator sets {setting}"));
     Some(
         objection.hint(format!(
             "change {}",
@@ -135,31 +129,30 @@ fn check_gitops(situation: &Situation<'_>, risk: &str) -> Option<Objection> {
         "suspend its synchronization until {} has the new values",
         owner.instead.as_deref().unwrap_or("its source")
     );
-    Some(refusal("gitops", format!("managed by {} ({})", owner.title, owner.by), risk).hint(hint).allow("gitops"))
+    Some(Rule::Gitops.permanent(format!("managed by {} ({})", owner.title, owner.by)).limit(risk).hint(hint))
 }
 
 /// Refuses while pods differ from their template, or that is not known yet.
 fn check_revision(situation: &Situation<'_>) -> Option<Objection> {
     let (measured, rule) = ("the controller has not observed the latest change", "the revision must be known");
-    let unobserved = Objection::new("notObserved", ObjectionKind::Transient, measured, rule);
+    let unobserved = Rule::NotObserved.transient(measured).limit(rule);
     check_rollout(situation).or((!situation.workload.is_observed()).then_some(unobserved))
 }
 
 fn recreation_objections(situation: &Situation<'_>) -> Vec<Objection> {
     let finalizers = &situation.workload.meta.finalizers;
     let finalizer = (!finalizers.is_empty()).then(|| {
-        refusal(
-            "finalizer",
-            format!("the StatefulSet has the finalizer {}", list(finalizers)),
-            "its controller may clean up when the StatefulSet is deleted",
-        )
+        Rule::Owner
+            .permanent(format!("the StatefulSet has the finalizer {}", list(finalizers)))
+            .limit("its controller may clean up when the StatefulSet is deleted")
     });
     let gitops = check_gitops(situation, "with the old template it may replace the StatefulSet together with its pods");
     let deletes = (situation.workload.when_scaled == ClaimPolicy::Delete).then(|| {
         let risk = "a tool that creates the StatefulSet meanwhile, with fewer replicas or none set, deletes volumes";
-        refusal("claimsDeleted", "its PVCs are deleted on scale-down (whenScaled: Delete)".to_owned(), risk)
+        Rule::Gitops
+            .permanent("its PVCs are deleted on scale-down (whenScaled: Delete)".to_owned())
+            .limit(risk)
             .hint("suspend all tools that apply its manifest")
-            .allow("gitops")
     });
     [check_revision(situation), gitops, deletes, finalizer].into_iter().flatten().collect()
 }
@@ -177,7 +170,7 @@ pub fn plan_recreation(
     if !competitors.is_empty() {
         let measured = format!("the selector of {} matches the pods too", list(competitors));
         let objection =
-            refusal("selector", measured, "no other controller may adopt the orphaned pods or their revision");
+            Rule::Owner.permanent(measured).limit("no other controller may adopt the orphaned pods or their revision");
         return Err(objection.hint("--only-pvcs changes the volumes without the template"));
     }
     let effect = |stage| Effect::Resize(ResizeEffect::Recreate(stage, Box::new(recreation.clone())));
@@ -196,7 +189,7 @@ pub fn plan_recreation(
     Ok(Plan {
         summary: "for about a second, a pod that fails is not replaced".to_owned(),
         steps: retain.into_iter().chain([replace, restore]).collect(),
-        ..situation.plan(id, now, Goal::Resize(Resized::Template), &restart.allowed)
+        ..situation.plan(id, now, Goal::Resize(Resized::Template), Vec::new())
     })
 }
 
@@ -251,7 +244,7 @@ pub fn storage_notes(situation: &Situation<'_>, kind: RestartKind, storage: &Sto
 /// Evaluates a condition of a resize.
 pub(super) fn judge(check: &ResizeCheck, plan: &Plan, situation: &Situation<'_>) -> Verdict {
     match (check, plan.part_of.as_ref().and_then(|rolling| rolling.storage.as_ref())) {
-        (ResizeCheck::NotDeleted, _) => judge_objections(check_not_deleting(situation).as_slice()),
+        (ResizeCheck::NotDeleted, _) => Verdict::from_iter(check_not_deleting(situation)),
         (ResizeCheck::Expanded(claim), Some(storage)) => {
             expansion::judge_claim(situation, claim, |found| expansion::is_expanded(situation, storage, found))
         }

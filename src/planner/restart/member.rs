@@ -6,10 +6,9 @@ use super::Restart;
 use crate::analyze::report::{PodState, Row};
 use crate::analyze::start_failure;
 use crate::engine::Maintenance;
-use crate::model::{CopyState, Known, Needs, PodManagement, PodName, Resource, Role};
+use crate::model::{CopyState, Known, Needs, PodManagement, PodName, Resource, Role, Verdict};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, ObjectRef, Plan, PlannedState, RestartCheck, RunId, Step, Timeout, Undo, Verdict,
-    When,
+    AppliedWhen, Check, Effect, Goal, ObjectRef, Plan, PlannedState, RestartCheck, RunId, Step, Timeout, Undo, When,
 };
 use crate::planner::Situation;
 use crate::planner::judge::{deletion_progress, judge_deleted};
@@ -88,14 +87,14 @@ pub(super) fn plan(
     ensures.extend(rejoined_when);
     // Clients cannot follow if something else has promoted another member meanwhile.
     ensures.extend(
-        (as_primary && situation.has_manual_roles() && row.role == Known::Value(Role::Primary))
+        (as_primary && situation.topology.has_manual_roles() && row.role == Known::Value(Role::Primary))
             .then(|| Check::Primary { pod: member.clone() }),
     );
     let undo = Undo::NotNeeded { why: "it changes nothing".to_owned() };
     let timeout = Timeout::seconds(situation.pod_stop_seconds() + START_SECONDS);
     steps.push(Step { ensures, ..Step::idempotent(Effect::Wait { description }, undo, timeout) });
     steps.extend(after);
-    Some(Plan { steps, ..situation.plan(id, now, Goal::Restart { pod: member.clone() }, &restart.allowed) })
+    Some(Plan { steps, ..situation.plan(id, now, Goal::Restart { pod: member.clone() }, Vec::new()) })
 }
 
 /// A PDB protects only ready pods, but refuses to evict the others too while it is violated.
@@ -184,7 +183,7 @@ pub(in crate::planner) fn has_rejoined(situation: &Situation<'_>, pod: &PodName)
     let role = member.and_then(|member| member.role.value());
     let other_primary = situation.topology.primaries().find(|member| member.pod != *pod);
     match (role, other_primary) {
-        (Some(Role::Primary), Some(other)) if situation.has_manual_roles() => {
+        (Some(Role::Primary), Some(other)) if situation.topology.has_manual_roles() => {
             Verdict::broken(format!("{pod} and {} both accept writes", other.pod))
         }
         (Some(Role::Primary | Role::StandbyLeader), None) => Verdict::Holds,

@@ -10,15 +10,15 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use super::judge::judge_objections;
-use super::objections::{check_not_deleting, without_overridden};
+use super::objections::check_not_deleting;
 use super::promote::why_primary_stays;
 use super::{Promote, Refusal, Situation, candidates, resize};
 use crate::analyze::report::{PodState, Row};
-use crate::model::{Known, PodManagement, PodName, Resource, Role, SyncState};
-use crate::plan::{
-    ObjectRef, Objection, ObjectionKind, Plan, RestartCheck, RestartKind, Revert, RollingRestart, RunId, Verdict,
+use crate::model::{
+    Accepted, Known, Objection, ObjectionKind, Overrides, PodManagement, PodName, Resource, Role, Rule, SyncState,
+    Verdict,
 };
+use crate::plan::{ObjectRef, Plan, RestartCheck, RestartKind, Revert, RollingRestart, RunId};
 pub(super) use member::has_rejoined;
 pub(super) use rollout::hold_step;
 
@@ -28,7 +28,16 @@ pub struct Restart {
     /// The pods and their revisions.
     pub rolling: RollingRestart,
     /// The overrides (`--allow`).
-    pub allowed: Vec<String>,
+    pub overrides: Overrides,
+}
+
+/// What remains of a rolling restart.
+#[derive(Default)]
+pub struct Schedule {
+    /// In order.
+    pub actions: Vec<Action>,
+    /// The objections to them that are overridden.
+    pub accepted: Vec<Accepted>,
 }
 
 /// One run of a rolling restart.
@@ -88,14 +97,14 @@ impl std::fmt::Display for Action {
 impl Restart {
     /// The request for the switchover from a primary.
     pub fn switchover(&self, from: &PodName) -> Promote {
-        let (allowed, step_timeout) = (self.allowed.clone(), self.rolling.step_timeout);
+        let (overrides, step_timeout) = (self.overrides.clone(), self.rolling.step_timeout);
         let replaces_pod = self.rolling.kind != RestartKind::Migration;
-        Promote { expected: Some(from.clone()), allowed, step_timeout, replaces_pod, ..Promote::default() }
+        Promote { expected: Some(from.clone()), overrides, step_timeout, replaces_pod, ..Promote::default() }
     }
 
     /// Why a primary is restarted in place, without a switchover.
     pub fn keeps_primary(&self, situation: &Situation<'_>, primary: &PodName) -> Option<String> {
-        why_primary_stays(situation, primary, &self.allowed)
+        why_primary_stays(situation, primary, &self.overrides)
     }
 
     /// Whether a member still has the pod that is to be replaced.
@@ -163,7 +172,7 @@ pub fn select_pods(
         storage: None,
         step_timeout: None,
     };
-    let mut restart = Restart { rolling, allowed: Vec::new() };
+    let mut restart = Restart { rolling, overrides: Overrides::default() };
     if kind == RestartKind::Canary {
         let first = restart.pending(situation).first().map(|row| row.pod.clone());
         restart.rolling.pods.retain(|pod| first.as_ref().is_some_and(|first| first.0 == pod.name));
@@ -175,12 +184,16 @@ pub fn select_pods(
 ///
 /// # Errors
 /// If the first one is not safe now, or a later one is known to be refused.
-pub fn outline(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Action>, Refusal> {
+pub fn outline(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule, Refusal> {
     let set = situation.workload;
     let operation = format!("{} in {}, {}", set.database_display(), set.meta.namespace, restart.rolling.kind.noun());
     let actions = match &restart.rolling.storage {
         Some(storage) => resize::outline(situation, restart, storage, || {
-            if restart.pending(situation).is_empty() { Ok(Vec::new()) } else { pod_actions(situation, restart) }
+            if restart.pending(situation).is_empty() {
+                Ok(Schedule::default())
+            } else {
+                pod_actions(situation, restart)
+            }
         }),
         None => pod_actions(situation, restart),
     };
@@ -188,7 +201,7 @@ pub fn outline(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Actio
 }
 
 /// The actions that replace the pending pods.
-fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Action>, Vec<Objection>> {
+fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule, Vec<Objection>> {
     let pending = restart.pending(situation);
     let is_held_first = !rollout::hold_steps(situation, restart).is_empty();
     let mut actions = Vec::from_iter(is_held_first.then_some(Action::Hold));
@@ -199,9 +212,7 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Actio
     let is_repair = pending.first().is_some_and(|row| safety::is_repair(situation, restart, row));
     let needs_health = !is_repair
         && (!pending.is_empty() || matches!(restart.rolling.kind, RestartKind::Database | RestartKind::Rollout));
-    let applies = |objection: &Objection| {
-        rollout::unheld(situation, restart).is_empty() || objection.kind == ObjectionKind::Permanent
-    };
+    let applies = |objection: &Objection| rollout::unheld(situation, restart).is_empty() || objection.is_lasting();
     objections.extend(unhealthy.into_iter().filter(|objection| needs_health && applies(objection)));
     objections.extend(rollout::check_canary(situation, restart));
     objections.extend(safety::check_new_template(restart).filter(|_| !pending.is_empty()));
@@ -210,15 +221,15 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Actio
             Some(Err(mut refused)) => {
                 // The restart of a single member may be the repair, so waiting may not help.
                 let is_lasting = restart.rolling.kind == RestartKind::Member
-                    || refused.iter().any(|one| one.kind != ObjectionKind::Transient || one.allow.is_some());
-                if !is_lasting || !restart.allowed.iter().any(|word| word == safety::DOWNTIME) {
+                    || refused.iter().any(|one| one.kind != ObjectionKind::Transient || one.can_be_overridden());
+                if !is_lasting || !restart.overrides.allows(Rule::Primary) {
                     let can_stay = is_lasting && situation.topology.primaries().count() <= 1;
                     objections.extend(refused.into_iter().chain(can_stay.then(|| no_switchover(row))));
                     continue;
                 }
                 // The primary restarts in place, so it must keep the role that an earlier switchover has given it.
-                refused.retain(|one| one.code == "roleReset" && safety::has_moved(situation, row));
-                objections.extend(refused.into_iter().map(|one| one.allow("role-reset")));
+                refused.retain(|one| one.rule == Rule::RoleUndeclared && safety::has_moved(situation, row));
+                objections.extend(refused.into_iter().map(|one| one.under(Rule::RoleReset)));
                 false
             }
             Some(Ok(to)) => {
@@ -233,21 +244,18 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Actio
         found.extend(safety::check_start_script(situation, restart, row, has_switchover));
         // Until the earlier members are back, other reasons say nothing about the time of this restart.
         let is_certain = |one: &Objection| {
-            one.kind == ObjectionKind::Permanent || !has_switchover && (is_next || is_healthy && !is_repair)
+            one.is_lasting() || !has_switchover && (is_next || is_healthy && !is_repair)
             // A switchover may replace the pod without an eviction.
-            || one.code == "pdb" && has_switchover && actions.len() == 1
+            || one.rule == Rule::Pdb && has_switchover && actions.len() == 1
         };
         objections.extend(found.into_iter().filter(is_certain));
         let as_primary = is_primary(situation, row) && !has_switchover && !steps_down;
         actions.push(Action::Restart { pod: row.pod.clone(), as_primary });
     }
     actions.extend((!rollout::release_steps(situation, restart).is_empty()).then_some(Action::Release));
-    let mut objections = without_overridden(objections, &restart.allowed);
     objections.dedup();
-    if objections.is_empty() || actions.is_empty() && objections.iter().all(|one| one.code == "owner") {
-        return Ok(actions);
-    }
-    Err(objections)
+    objections.retain(|one| !actions.is_empty() || !matches!(one.rule, Rule::Owner | Rule::Operator));
+    Ok(Schedule { accepted: restart.overrides.accept(objections)?, actions })
 }
 
 /// Plans an action of [`outline`]; `None` for a switchover and a recreation, which need more than a snapshot.
@@ -266,6 +274,7 @@ pub fn plan_action(
         Action::Expand => resize::plan_expansion(situation, restart, (id, now))?,
         Action::Switchover { .. } | Action::Recreate => return None,
     };
+    plan.accepted = outline(situation, restart).map(|schedule| schedule.accepted).unwrap_or_default();
     for step in &mut plan.steps {
         step.timeout = restart.rolling.step_timeout.unwrap_or(step.timeout);
     }
@@ -277,8 +286,8 @@ pub(super) fn judge(check: &RestartCheck, plan: &Plan, situation: &Situation<'_>
     match check {
         RestartCheck::Safe { pod, state } => match plan.part_of.clone() {
             Some(rolling) => {
-                let restart = Restart { rolling, allowed: plan.overrides.clone() };
-                judge_objections(&safety::recheck(situation, &restart, pod, *state))
+                let restart = Restart { rolling, overrides: plan.overrides() };
+                Verdict::from_iter(safety::recheck(situation, &restart, pod, *state))
             }
             None => Verdict::broken("the plan is not part of a restart"),
         },
@@ -296,10 +305,7 @@ pub(super) fn judge(check: &RestartCheck, plan: &Plan, situation: &Situation<'_>
 
 /// The checks that do not depend on a member.
 fn database_objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Objection> {
-    let unread = situation
-        .snapshot
-        .gap(Resource::Pods)
-        .map(|gap| Objection::new("notRead", ObjectionKind::Unknown, gap.to_string(), "unknown counts as unsafe"));
+    let unread = situation.snapshot.gap(Resource::Pods).map(|gap| Rule::NotRead.unknown(gap.to_string()));
     let found = unread.into_iter().chain(check_not_deleting(situation)).chain(check_operator(situation, restart));
     found.chain(rollout::objections(situation, restart)).collect()
 }
@@ -308,11 +314,11 @@ fn check_operator(situation: &Situation<'_>, restart: &Restart) -> Option<Object
     let mut owners = situation.sets.iter().filter_map(|(_, head)| head.owner.as_ref());
     let owner = owners.find(|owner| owner.reverts && !owner.is_gitops)?;
     let measured = format!("managed by {} ({})", owner.title, owner.by);
-    let objection = Objection::new("owner", ObjectionKind::Permanent, measured, "the operator restarts its members");
+    let objection = Rule::Owner.permanent(measured).limit("the operator restarts its members");
     Some(if restart.rolling.kind.is_rollout() {
         objection.hint("change the template through the operator's resource; the operator then replaces the pods")
     } else {
-        objection.hint(owner.restart.as_deref().unwrap_or("use the restart of the operator")).allow("operator")
+        objection.hint(owner.restart.as_deref().unwrap_or("use the restart of the operator")).under(Rule::Operator)
     })
 }
 
@@ -354,7 +360,7 @@ fn switchover(
     let mut found = match candidates(&own, &restart.switchover(&row.pod)) {
         Ok(found) => found,
         // The hold ends the rollout of the controller.
-        Err(refusal) if refusal.objections.iter().all(|one| one.code == "rollout") => return Some(Ok(None)),
+        Err(refusal) if refusal.objections.iter().all(|one| one.rule == Rule::Rollout) => return Some(Ok(None)),
         Err(refusal) => return Some(Err(refusal.objections)),
     };
     found.retain(|candidate| replicas_of(situation, row).any(|replica| replica.pod == candidate.row.pod));
@@ -371,5 +377,5 @@ fn switchover(
 fn no_switchover(primary: &Row) -> Objection {
     let measured = format!("a switchover from {} is refused, for the reasons above", primary.pod);
     let rule = "without one, there are no writes while the primary restarts";
-    Objection::new("primary", ObjectionKind::Permanent, measured, rule).allow(safety::DOWNTIME)
+    Rule::Primary.permanent(measured).limit(rule)
 }

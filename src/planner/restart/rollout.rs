@@ -4,11 +4,13 @@ use jiff::Timestamp;
 
 use super::Restart;
 use crate::analyze::report::{Head, PodState, Row};
-use crate::model::{ContainerSpec, Phase, Pod, PodName, Resource, STRATEGY_ANNOTATION, UpdateStrategy, Workload};
+use crate::model::{
+    ContainerSpec, Objection, ObjectionKind, Phase, Pod, PodName, Resource, Rule, STRATEGY_ANNOTATION, UpdateStrategy,
+    Verdict, Workload,
+};
 use crate::phrase::{kubectl, list};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, Objection, ObjectionKind, Plan, RestartCheck, RestartKind, RunId, Step, Timeout,
-    Undo, Verdict, When, WorkloadRef,
+    AppliedWhen, Check, Effect, Goal, Plan, RestartCheck, RestartKind, RunId, Step, Timeout, Undo, When, WorkloadRef,
 };
 use crate::planner::Situation;
 
@@ -83,20 +85,25 @@ pub(super) fn plan(situation: &Situation<'_>, restart: &Restart, held: bool, (id
     let steps = if held { hold_steps(situation, restart) } else { release_steps(situation, restart) };
     let owner = situation.report.head.owner.as_ref().filter(|_| held && restart.rolling.revert.is_some());
     let notes = owner.map(|owner| format!("{} still has the other template: correct it there, too", owner.title));
-    Plan { steps, notes: Vec::from_iter(notes), ..situation.plan(id, now, Goal::Rollout { held }, &restart.allowed) }
+    Plan { steps, notes: Vec::from_iter(notes), ..situation.plan(id, now, Goal::Rollout { held }, Vec::new()) }
 }
 
 /// The reasons why pods would get another revision than planned, or be replaced by others.
 pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Objection> {
     let unheld = unheld(situation, restart);
     let of_set = |(set, head): &(&Workload, Head)| {
-        let refuse = |code, kind, measured: &str, rule: &str| {
-            Some(Objection::new(code, kind, format!("{} {measured}", set.display()), rule))
+        let refuse = |rule: Rule, kind, measured: &str, limit: &str| {
+            Some(rule.objection(kind, format!("{} {measured}", set.display())).limit(limit))
         };
         let revision = &set.status.update_revision;
         if !set.is_observed() || revision.is_empty() {
             let measured = "has a change that its controller has not observed";
-            return refuse("notObserved", ObjectionKind::Transient, measured, "the revision of new pods must be known");
+            return refuse(
+                Rule::NotObserved,
+                ObjectionKind::Transient,
+                measured,
+                "the revision of new pods must be known",
+            );
         }
         if Some(revision) != target(restart, set) && !is_reverted(restart, set) {
             // A pod gets the template of the moment at which it is created.
@@ -113,7 +120,7 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
             let hint = format!("continue with `{}`", situation.command("rollout", ""));
             return Some(
                 refuse(
-                    "changed",
+                    Rule::Changed,
                     ObjectionKind::Permanent,
                     &measured,
                     "pods are replaced only for the planned revision",
@@ -123,17 +130,17 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
         }
         if let UpdateStrategy::Other(name) = &set.update {
             let rule = "it is unknown when its controller replaces pods";
-            return refuse("strategy", ObjectionKind::Permanent, &format!("has update strategy {name}"), rule);
+            return refuse(Rule::Rollout, ObjectionKind::Permanent, &format!("has update strategy {name}"), rule);
         }
         let owner = head.owner.as_ref().filter(|owner| owner.is_gitops && owner.reverts);
         if let Some(owner) = owner.filter(|_| unheld.contains(set) || is_reverted(restart, set)) {
             let rule = "if it reverts the StatefulSet, the controller replaces pods from the highest ordinal";
             let source = owner.instead.as_deref().unwrap_or("its source");
             let objection =
-                refuse("gitops", ObjectionKind::Permanent, &format!("is managed by {}", owner.title), rule)?;
+                refuse(Rule::Gitops, ObjectionKind::Permanent, &format!("is managed by {}", owner.title), rule)?;
             let hint =
                 format!("set updateStrategy OnDelete and the template in {source}, or suspend its synchronization");
-            return Some(objection.hint(hint).allow("gitops"));
+            return Some(objection.hint(hint));
         }
         check_same_revision(situation, restart, set)
     };
@@ -158,11 +165,8 @@ pub(super) fn check_canary(situation: &Situation<'_>, restart: &Restart) -> Opti
         Some((pod, canaries.find(|one| one.meta.created.is_some_and(|at| created < at && at <= failed_at))?))
     })?;
     let measured = format!("{} has failed since {} started with the new revision", failed.meta.name, canary.meta.name);
-    let objection =
-        Objection::new("canary", ObjectionKind::Transient, measured, "the new revision must not harm other members");
-    Some(
-        objection.hint(format!("read the log of {}; --to-revision goes back", failed.meta.name)).allow("failed-canary"),
-    )
+    let objection = Rule::Canary.transient(measured);
+    Some(objection.hint(format!("read the log of {}; --to-revision goes back", failed.meta.name)))
 }
 
 /// A restart must not roll out a template, nor run beside a rollout of the controller.
@@ -176,13 +180,10 @@ fn check_same_revision(situation: &Situation<'_>, restart: &Restart, set: &Workl
     let outdated: Vec<&PodName> = rows_of(situation, set).filter(differs).map(|row| &row.pod).collect();
     (!restart.rolling.kind.is_rollout() && !outdated.is_empty()).then(|| {
         let measured = format!("the template of {} has changed since {} started", set.display(), list(&outdated));
-        Objection::new(
-            "revision",
-            ObjectionKind::Permanent,
-            measured,
-            "a restart does not change the revision of a pod",
-        )
-        .hint(format!("apply it with `{}`", situation.command("rollout", "")))
+        Rule::Rollout
+            .permanent(measured)
+            .limit("a restart does not change the revision of a pod")
+            .hint(format!("apply it with `{}`", situation.command("rollout", "")))
     })
 }
 
@@ -191,7 +192,7 @@ pub(super) fn check_still_held(situation: &Situation<'_>, restart: &Restart) -> 
     let set = *unheld(situation, restart).first()?;
     let measured = format!("another user or controller reverted the update strategy of {}", set.display());
     let rule = "its controller now replaces pods from the highest ordinal, without a switchover";
-    Some(Objection::new("strategy", ObjectionKind::Permanent, measured, rule))
+    Some(Rule::Rollout.permanent(measured).limit(rule))
 }
 
 /// Refuses to return to other images if a member has started with the new ones. Many databases cannot read their data after an upgrade.
@@ -221,9 +222,7 @@ fn check_downgrade(situation: &Situation<'_>, restart: &Restart) -> Option<Objec
         [] => format!("other images may have run with revision {}", list(&revert.passed)),
         _ => format!("the new image has already run on {}", list(&upgraded)),
     };
-    let rule = "the previous image must be able to read the data that the new one has written";
-    (!upgraded.is_empty() || !revert.passed.is_empty())
-        .then(|| Objection::new("downgrade", ObjectionKind::Permanent, measured, rule).allow("downgrade"))
+    (!upgraded.is_empty() || !revert.passed.is_empty()).then(|| Rule::Downgrade.permanent(measured))
 }
 
 /// The ways out if a member does not work with the new revision, and other members still have another one.

@@ -5,14 +5,10 @@ use jiff::Timestamp;
 use super::objections::{self, check_data_kept, check_retention_policy, scale_down_objections};
 use crate::analyze::report::{PodState, Row, RowClaim};
 use crate::engine::{Removal, RemovalRequest};
-use crate::model::{Known, NodeName, PodName, Role, Snapshot};
+use crate::model::{Known, NodeName, Objection, Overrides, PodName, Role, Rule, Snapshot, Verdict};
 use crate::phrase::{bytes, count, kubectl};
-use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, Undo, Verdict,
-    When,
-};
-use crate::planner::objections::without_overridden;
-use crate::planner::{Refusal, Situation, UNKNOWN_ROLE, gitops};
+use crate::plan::{AppliedWhen, Check, Effect, Goal, ObjectRef, Plan, RunId, Step, Timeout, Undo, When};
+use crate::planner::{Refusal, Situation, gitops};
 
 /// Time on top of the grace period of a pod: detaching volumes, and delays of the control plane.
 const SLACK_SECONDS: u64 = 300;
@@ -33,7 +29,7 @@ pub struct ScaleDown {
     /// Whether to delete the PVCs of the removed ordinals (`--delete-pvcs`).
     pub delete_pvcs: bool,
     /// The overrides (`--allow`).
-    pub allowed: Vec<String>,
+    pub overrides: Overrides,
     /// The timeout of each step, if set.
     pub step_timeout: Option<Timeout>,
     /// The limit for moving data to the remaining members, in bytes per second (`--throttle`).
@@ -46,12 +42,10 @@ pub struct ScaleDown {
 /// If any check refuses it.
 pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now: Timestamp) -> Result<Plan, Refusal> {
     let set = situation.workload;
-    let objections = objections(situation, request);
-    if !objections.is_empty() {
-        let operation =
-            format!("{} in {}, {} -> {} replicas", set.display(), set.meta.namespace, set.replicas, request.to);
-        return Err(Refusal { operation, objections });
-    }
+    let accepted = request.overrides.accept(objections(situation, request)).map_err(|objections| {
+        let operation = format!("{}, {} -> {} replicas", situation.display(), set.replicas, request.to);
+        Refusal { operation, objections }
+    })?;
     let (mut steps, mut notes, mut needs_scale_up, mut is_stale) = (Vec::new(), Vec::new(), false, false);
     for (row, to) in situation.removed(request.to).zip((request.to..set.replicas).rev()) {
         // If the whole database stops, its members keep their slots and votes, so that they can start together again.
@@ -75,30 +69,27 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
         let flags = match (request.delete_pvcs, is_stale) {
             (true, _) => "",
             (false, true) => "; the kept PVC needs --delete-pvcs",
-            (false, false) => "; the kept PVC needs --allow old-data or --delete-pvcs",
+            (false, false) => "; the kept PVC needs --allow split-brain or --delete-pvcs",
         };
         format!("add a member again with `{command}`, not with kubectl scale{flags}")
     }));
     notes.extend(crate::engine::addition_note(situation.engine).filter(|_| request.to == 2).map(str::to_owned));
     notes.extend(gitops::revert_notes(situation, request.to));
     let goal = Goal::ScaleDown { from: set.replicas, to: request.to };
-    Ok(Plan { notes, steps, ..situation.plan(id, now, goal, &request.allowed) })
+    Ok(Plan { notes, steps, ..situation.plan(id, now, goal, accepted) })
 }
 
 fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> {
-    let mut found = scale_down_objections(situation, request.to, &request.allowed);
+    let mut found = scale_down_objections(situation, request.to);
     if !request.delete_pvcs {
-        found.extend(check_data_kept(situation, request.to, &request.allowed));
+        found.extend(check_data_kept(situation, request.to));
     }
     if request.to == 0 && !request.to_zero {
-        let rule = "scaling to zero must be requested explicitly";
-        found.push(
-            Objection::new("toZero", ObjectionKind::Permanent, "no replica would remain", rule).hint("pass --to-zero"),
-        );
+        found.push(Rule::ToZero.permanent("no replica would remain").hint("pass --to-zero"));
     }
     for row in situation.removed(request.to) {
         let removal = removal(situation, &row.pod, request.to, request.throttle);
-        for objection in without_overridden(removal.objections, &request.allowed) {
+        for objection in removal.objections {
             if !found.contains(&objection) {
                 found.push(objection);
             }
@@ -122,7 +113,7 @@ pub(in crate::planner) fn removal(
     removal.objections.extend(objections::check_free_space(situation, pod, &removal, replicas));
     if throttle.is_some() && !removal.supports_throttle {
         let measured = format!("--throttle is not supported for {}", situation.engine.title);
-        let objection = Objection::new("throttle", ObjectionKind::Permanent, measured, "a limit is never ignored");
+        let objection = Rule::Unsupported.permanent(measured).limit("a limit is never ignored");
         removal.objections.push(objection.hint("omit --throttle"));
     }
     removal
@@ -133,7 +124,6 @@ fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, remo
     let Removal { before, still_empty, removed_when, rejoined_when, after, stale_volume_reason, .. } = removal;
     let pod = situation.pod(&row.pod).map(|pod| ObjectRef::of(&pod.meta));
     let mut steps = before;
-    let is_allowed = |word: &str| request.allowed.iter().any(|one| one == word);
     let is_no_replica =
         (to == 0 || row.role == Known::Value(Role::Detached)) && situation.remaining(to).next().is_some();
     let undo = match stale_volume_reason {
@@ -141,10 +131,13 @@ fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, remo
         None if check_retention_policy(situation).is_some() => {
             Undo::Impossible { why: format!("Kubernetes deletes the PVCs of {} (whenScaled: Delete)", row.pod) }
         }
-        None if is_no_replica && situation.has_manual_roles() => {
+        None if is_no_replica && situation.topology.has_manual_roles() => {
             Undo::Impossible { why: format!("its template may start {} as a second primary", row.pod) }
         }
-        None if row.role.value().is_none() && situation.has_manual_roles() && is_allowed(UNKNOWN_ROLE) => {
+        None if row.role.value().is_none()
+            && situation.topology.has_manual_roles()
+            && request.overrides.allows(Rule::RoleUnconfirmed) =>
+        {
             Undo::Impossible { why: format!("the role of {} is unknown: it may start as a second primary", row.pod) }
         }
         None => undo_by_scaling_up(to, rejoined_when),

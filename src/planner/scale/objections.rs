@@ -4,14 +4,12 @@ use crate::analyze::find_diverged;
 use crate::analyze::report::{PodState, Row, RowClaim};
 use crate::engine::Removal;
 use crate::model::{
-    ClaimName, ClaimPolicy, Code, Finding, Known, Member, Needs, Part, Pdb, PodName, Resource, Role, Severity,
+    ClaimName, ClaimPolicy, Code, Finding, Known, Member, Needs, Objection, ObjectionKind, Overrides, Part, Pdb,
+    PodName, Resource, Role, Rule, Severity,
 };
 use crate::phrase::{bytes, count, kubectl};
-use crate::plan::{Objection, ObjectionKind};
 use crate::planner::Situation;
-use crate::planner::objections::{
-    check_autoscalers, check_not_deleting, check_required_reads, check_rollout, without_overridden,
-};
+use crate::planner::objections::{check_autoscalers, check_not_deleting, check_required_reads, check_rollout};
 
 /// Refusals because of roles if only the first `replicas` ordinals remain.
 fn check_roles(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
@@ -25,12 +23,7 @@ fn check_roles(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
     let mut objections = members.check_roles_known();
     if situation.topology.has_unrelated_members(situation.workload) {
         let measured = format!("the members of {} report different cluster IDs", situation.workload.database_display());
-        let objection = Objection::new(
-            "clusters",
-            ObjectionKind::Permanent,
-            measured,
-            "only members of one cluster are copies of each other",
-        );
+        let objection = Rule::Clusters.permanent(measured);
         objections.push(objection.hint(format!("`{}` shows what to do", situation.command("status", ""))));
     }
     objections.extend(members.check_not_diverged());
@@ -60,23 +53,15 @@ pub(in crate::planner) fn older_claim(name: &ClaimName) -> String {
 }
 
 fn no_primary(situation: &Situation<'_>) -> Objection {
-    Objection::new(
-        "noPrimary",
-        ObjectionKind::Unknown,
-        "no member is known to be the primary",
-        "the member to be removed may have the newest data",
-    )
-    .hint(format!("bring the primary back first; `{}` shows what is wrong", situation.command("status", "")))
+    Rule::NoPrimary
+        .unknown("no member is known to be the primary")
+        .limit("the member to be removed may have the newest data")
+        .hint(format!("bring the primary back first; `{}` shows what is wrong", situation.command("status", "")))
 }
 
 fn two_primaries(primaries: &[&Member]) -> Objection {
     let names: Vec<&str> = primaries.iter().map(|member| member.pod.as_str()).collect();
-    Objection::new(
-        "twoPrimaries",
-        ObjectionKind::Permanent,
-        format!("{} accept writes", names.join(" and ")),
-        "only one member may be the primary: each may have writes that the others do not have",
-    )
+    Rule::TwoPrimaries.permanent(format!("{} accept writes", names.join(" and ")))
 }
 
 impl Members<'_, '_> {
@@ -110,22 +95,16 @@ impl Members<'_, '_> {
         let rule = "a member with an unknown role may have the newest data";
         let unknown = |row: &&Row| row.role.value().is_none();
         let why = |row: &Row| row.role.why().unwrap_or_default().to_owned();
-        let remaining = self.situation.remaining(self.replicas).filter(unknown).map(|row| {
-            Objection::new(
-                "roleUnknown",
-                ObjectionKind::Unknown,
-                format!("role of {} unknown ({})", row.pod, why(row)),
-                rule,
-            )
-        });
+        let remaining = self
+            .situation
+            .remaining(self.replicas)
+            .filter(unknown)
+            .map(|row| Rule::RoleUnknown.unknown(format!("role of {} unknown ({})", row.pod, why(row))));
         let removed = self.situation.removed(self.replicas).filter(unknown).map(|row| {
-            Objection::new(
-                "roleUnknown",
-                ObjectionKind::Unknown,
-                format!("role of {} unknown ({})", row.pod, why(row)),
-                rule,
-            )
-            .allow("unknown-role")
+            Rule::RoleUnconfirmed
+                .unknown(format!("role of {} unknown ({})", row.pod, why(row)))
+                .limit(rule)
+                .about(row.pod.clone())
         });
         remaining.chain(removed).collect()
     }
@@ -134,10 +113,10 @@ impl Members<'_, '_> {
         let diverged = find_diverged(&self.situation.topology).into_iter();
         let removed = diverged.filter(|(one, _)| self.situation.removed(self.replicas).any(|row| row.pod == one.pod));
         let objection = |(member, how): (&Member, String)| {
-            let rule = "a member that may have unreplicated transactions cannot be removed";
-            Objection::new("diverged", ObjectionKind::Permanent, format!("{} {how}", member.pod), rule)
+            Rule::Diverged
+                .permanent(format!("{} {how}", member.pod))
+                .about(member.pod.clone())
                 .hint("save the data that you need from it first")
-                .allow("diverged")
         };
         removed.map(objection).collect()
     }
@@ -149,8 +128,8 @@ impl Members<'_, '_> {
         let older = || outside.flat_map(|row| &row.claims).find(|claim| self.situation.predates_members(&claim.name));
         let measured = behind.map(|finding| finding.message.clone()).or_else(|| Some(older_claim(&older()?.name)))?;
         let rule = "a member that may have the only copy of the data cannot be removed";
-        let objection = Objection::new("diverged", ObjectionKind::Permanent, measured, rule);
-        Some(objection.hint("check that the other members have all data").allow("diverged"))
+        let objection = Rule::Diverged.permanent(measured).limit(rule);
+        Some(objection.hint("check that the other members have all data"))
     }
 
     /// The primary can only be removed last, when scaling to zero.
@@ -163,13 +142,9 @@ impl Members<'_, '_> {
             return None;
         }
         Some(
-            Objection::new(
-                "primary",
-                ObjectionKind::Permanent,
-                format!("{} is the primary", primary.pod),
-                "the primary cannot be removed: writes would stop, and the latest ones could be lost",
-            )
-            .hint(self.switchover_hint(&primary.pod)),
+            Rule::PrimaryKept
+                .permanent(format!("{} is the primary", primary.pod))
+                .hint(self.switchover_hint(&primary.pod)),
         )
     }
 
@@ -183,7 +158,7 @@ impl Members<'_, '_> {
         if self.situation.engine.promoter.is_none() {
             return self.situation.engine.leader_transfer_hint.map_or(hint.clone(), |how| format!("{hint}: {how}"));
         }
-        if let Some(why) = crate::planner::promote::why_primary_stays(self.situation, primary, &[]) {
+        if let Some(why) = crate::planner::promote::why_primary_stays(self.situation, primary, &Overrides::default()) {
             return format!("keep {primary}, because a switchover is not possible: {why}");
         }
         let set = self.situation.workload;
@@ -211,18 +186,17 @@ impl Members<'_, '_> {
         let removes_replica = self.situation.removed(self.replicas).any(|row| part.is_on(&row.pod));
         match part.needs {
             Needs::Replica if removes_replica && kind == ObjectionKind::Permanent => {
-                let rule = "the primary must keep at least one replica";
-                Some(Objection::new("lastReplica", kind, "only the primary would remain", rule).allow("no-replica"))
+                Some(Rule::LastReplica.objection(kind, "only the primary would remain"))
             }
             Needs::Replica if removes_replica => {
                 let measured = cause.unwrap_or_else(|| "no remaining replica is ready and replicates".to_owned());
-                Some(Objection::new("lag", kind, measured, "a remaining replica must be up to date").allow("lag"))
+                Some(Rule::ReplicaLag.objection(kind, measured))
             }
             Needs::Confirmations(needed) => {
                 let left = || format!("{} would remain", count(shortage.remaining, "synchronous replica"));
                 let setting = self.situation.topology.sync.as_ref().map(|rule| rule.setting.as_str());
                 let rule = format!("commits wait for {needed} ({})", setting.unwrap_or("with synchronous_commit on"));
-                let objection = Objection::new("syncStandby", kind, cause.unwrap_or_else(left), rule);
+                let objection = Rule::MinReplicas.objection(kind, cause.unwrap_or_else(left)).limit(rule);
                 Some(objection.hint("change this setting first, or keep more replicas"))
             }
             Needs::Replica | Needs::Quorum | Needs::Copy | Needs::Writable(..) => None,
@@ -246,15 +220,7 @@ pub(in crate::planner) fn check_free_space(
         (Some(Known::Value(to_move)), _) => *to_move,
         (Some(Known::Unknown(_)), Some(used)) => used,
         (Some(Known::Unknown(why)), None) => {
-            return vec![
-                Objection::new(
-                    "free-space",
-                    ObjectionKind::Unknown,
-                    why.clone(),
-                    rule("the data of the removed member"),
-                )
-                .allow("free-space"),
-            ];
+            return vec![Rule::FreeSpace.unknown(why.clone()).limit(rule("the data of the removed member"))];
         }
     };
     let judge = |claim: &RowClaim| {
@@ -262,16 +228,13 @@ pub(in crate::planner) fn check_free_space(
             (Known::Value(used), Some(size)) => size.saturating_sub(*used),
             (Known::Unknown(why), _) => {
                 let measured = format!("usage of pvc/{} is unknown ({why})", claim.name);
-                return Some(
-                    Objection::new("free-space", ObjectionKind::Unknown, measured, rule(&bytes(to_move)))
-                        .allow("free-space"),
-                );
+                return Some(Rule::FreeSpace.unknown(measured).limit(rule(&bytes(to_move))));
             }
             (Known::Value(_), None) => return None,
         };
         (free < to_move).then(|| {
             let measured = format!("pvc/{} has {} free", claim.name, bytes(free));
-            Objection::new("free-space", ObjectionKind::Permanent, measured, rule(&bytes(to_move))).allow("free-space")
+            Rule::FreeSpace.permanent(measured).limit(rule(&bytes(to_move)))
         })
     };
     // The controllers or masters of another StatefulSet get no data.
@@ -280,11 +243,7 @@ pub(in crate::planner) fn check_free_space(
 }
 
 /// All reasons not to keep only the first `replicas` ordinals, except those of the engine.
-pub(in crate::planner) fn scale_down_objections(
-    situation: &Situation<'_>,
-    replicas: u32,
-    allowed: &[String],
-) -> Vec<Objection> {
+pub(in crate::planner) fn scale_down_objections(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
     let mut found = Vec::new();
     found.extend(check_not_deleting(situation));
     found.extend(check_required_reads(situation));
@@ -294,19 +253,17 @@ pub(in crate::planner) fn scale_down_objections(
     found.extend(check_pods(situation, replicas));
     found.extend(check_roles(situation, replicas));
     found.extend(check_pdbs(situation, replicas));
-    without_overridden(found, allowed)
+    found
 }
 
 /// Refuses if data that a scale-down to `replicas` promises to keep would be lost with the pods.
-pub(in crate::planner) fn check_data_kept(
-    situation: &Situation<'_>,
-    replicas: u32,
-    allowed: &[String],
-) -> Vec<Objection> {
+pub(in crate::planner) fn check_data_kept(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
     let claims = situation.report.rows.iter().flat_map(|row| &row.claims);
     let terminating = claims.filter(|claim| claim.phase == "Terminating").map(|claim| {
         let measured = format!("pvc/{} is terminating: it is deleted with its pod", claim.name);
-        Objection::new("claim", ObjectionKind::Permanent, measured, "PVCs are kept unless --delete-pvcs is set")
+        Rule::Claim
+            .permanent(measured)
+            .limit("PVCs are kept unless --delete-pvcs is set")
             .hint(format!("`{}` shows how to keep its data", situation.command("status", "")))
     });
     let stops_all = situation.remaining(replicas).next().is_none();
@@ -316,12 +273,9 @@ pub(in crate::planner) fn check_data_kept(
     };
     let ephemeral = situation.report.findings.iter().find(is_ephemeral).filter(|_| stops_all).map(|finding| {
         let rule = "when all members stop, only the data on PVCs remains";
-        Objection::new("ephemeral", ObjectionKind::Permanent, finding.message.clone(), rule).allow("ephemeral")
+        Rule::Ephemeral.permanent(finding.message.clone()).limit(rule)
     });
-    without_overridden(
-        check_retention_policy(situation).into_iter().chain(terminating).chain(ephemeral).collect(),
-        allowed,
-    )
+    check_retention_policy(situation).into_iter().chain(terminating).chain(ephemeral).collect()
 }
 
 /// Refuses if the StatefulSet controller would delete the PVCs.
@@ -329,12 +283,7 @@ pub(in crate::planner) fn check_retention_policy(situation: &Situation<'_>) -> O
     let set = situation.workload;
     let deletes = set.when_scaled == ClaimPolicy::Delete && !set.claim_templates.is_empty();
     deletes.then(|| {
-        Objection::new(
-            "claimsDeleted",
-            ObjectionKind::Permanent,
-            "persistentVolumeClaimRetentionPolicy.whenScaled is Delete",
-            "PVCs are kept unless --delete-pvcs is set",
-        )
+        Rule::ClaimsDeleted.permanent("persistentVolumeClaimRetentionPolicy.whenScaled is Delete")
         .hint(format!(
             "keep them: `{}`, or delete them with --delete-pvcs",
 kubectl(r#"patch statefulset {} -n {} --type merge -p '{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenScaled":"Retain"}}}'"#, &[&set.meta.name, &set.meta.namespace])
@@ -344,12 +293,9 @@ kubectl(r#"patch statefulset {} -n {} --type merge -p '{"spec":{"persistentVolum
 
 fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
     let owner = situation.report.head.owner.as_ref().filter(|owner| owner.reverts)?;
-    let objection = Objection::new(
-        "owner",
-        ObjectionKind::Permanent,
-        format!("managed by {} ({})", owner.title, owner.by),
-        "a change of the replicas would be reverted",
-    );
+    let objection = Rule::Owner
+        .permanent(format!("managed by {} ({})", owner.title, owner.by))
+        .limit("a change of the replicas would be reverted");
     let objection = match &owner.instead {
         _ if owner.only_grows => {
             objection.hint(format!("{} can only add members: create a new, smaller cluster instead", owner.title))
@@ -357,12 +303,11 @@ fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
         Some(instead) => objection.hint(format!("change {instead}")),
         None => objection,
     };
-    Some(if owner.is_gitops { objection.allow("gitops") } else { objection })
+    Some(if owner.is_gitops { objection.under(Rule::Gitops) } else { objection })
 }
 
 /// The remaining members must be ready, and no other pod may be terminating.
 fn check_pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
-    let rule = "all remaining members must be ready";
     let not_ready = situation.remaining(replicas).filter_map(|row| {
         let why = match &row.state {
             PodState::Ready => return None,
@@ -372,7 +317,7 @@ fn check_pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
             PodState::Terminating => "terminating".to_owned(),
             PodState::Missing => "pod not found".to_owned(),
         };
-        Some(Objection::new("notReady", ObjectionKind::Transient, format!("{} is not ready: {why}", row.pod), rule))
+        Some(Rule::NotReady.transient(format!("{} is not ready: {why}", row.pod)))
     });
     let others = situation.report.rows.iter().filter(|row| !situation.remaining(replicas).any(|one| one == *row));
     let being_removed = others.filter_map(|row| {
@@ -383,12 +328,7 @@ fn check_pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
         } else {
             format!("{} still exists, although its ordinal is out of range", row.pod)
         };
-        Some(Objection::new(
-            "removalInProgress",
-            ObjectionKind::Transient,
-            measured,
-            "members are removed one at a time",
-        ))
+        Some(Rule::MembersChanging.transient(measured).limit("members are removed one at a time"))
     });
     not_ready.chain(being_removed).collect()
 }
@@ -396,13 +336,9 @@ fn check_pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
 /// PDBs that require more healthy pods than would remain.
 fn check_pdbs(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
     if let Some(gap) = situation.snapshot.gap(Resource::Pdbs) {
-        let unknown = Objection::new(
-            "pdb",
-            ObjectionKind::Unknown,
-            format!("PDBs are unknown ({})", gap.why),
-            "every PDB must still be satisfied",
-        );
-        return vec![unknown.allow("pdb")];
+        let unknown =
+            Rule::PdbKept.unknown(format!("PDBs are unknown ({})", gap.why)).limit("every PDB must still be satisfied");
+        return vec![unknown];
     }
     let covers_pods = |pdb: &&Pdb| {
         pdb.meta.namespace == situation.workload.meta.namespace
@@ -419,14 +355,10 @@ fn check_pdbs(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
             format!(", and the PDB covers {}", count(other_pods, "other pod"))
         };
         (required > remaining).then(|| {
-            Objection::new(
-                "pdb",
-                ObjectionKind::Permanent,
-                format!("replicas would be {replicas}{others}"),
-                format!("pdb/{} requires at least {required} healthy (minAvailable)", pdb.meta.name),
-            )
-            .hint(format!("lower minAvailable of pdb/{} first", pdb.meta.name))
-            .allow("pdb")
+            Rule::PdbKept
+                .permanent(format!("replicas would be {replicas}{others}"))
+                .limit(format!("pdb/{} requires at least {required} healthy (minAvailable)", pdb.meta.name))
+                .hint(format!("lower minAvailable of pdb/{} first", pdb.meta.name))
         })
     });
     violated.collect()

@@ -6,14 +6,12 @@ use super::down::{claim_deletion_note, delete_claim_step, remaining_claims_kept}
 use super::objections::scale_down_objections;
 use crate::analyze::report::{OrphanedClaim, Rollout};
 use crate::analyze::{is_primary_label, is_replica_label};
-use crate::engine::{self, Addition, AdditionRequest, OldVolume, SELF_JOIN};
-use crate::model::{Code, Known, Member, PodName, Role, Severity, fence_taint};
-use crate::phrase::{bytes, list};
-use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, Undo, Verdict,
-    When,
+use crate::engine::{self, Addition, AdditionRequest, OldVolume};
+use crate::model::{
+    Code, Known, Member, Objection, ObjectionKind, Overrides, PodName, Role, Rule, Severity, Verdict, fence_taint,
 };
-use crate::planner::objections::without_overridden;
+use crate::phrase::{bytes, list};
+use crate::plan::{AppliedWhen, Check, Effect, Goal, ObjectRef, Plan, RunId, Step, Timeout, Undo, When};
 use crate::planner::promote::{self, clients};
 use crate::planner::{Refusal, Situation, gitops};
 
@@ -31,7 +29,7 @@ pub struct ScaleUp {
     /// Whether to delete the orphaned PVCs of the added ordinals (`--delete-pvcs`).
     pub delete_pvcs: bool,
     /// The overrides (`--allow`).
-    pub allowed: Vec<String>,
+    pub overrides: Overrides,
     /// The timeout of each step, if set.
     pub step_timeout: Option<Timeout>,
     /// See [`AdditionRequest::launch_settings`].
@@ -44,12 +42,13 @@ pub struct ScaleUp {
 /// If any check refuses it.
 pub fn scale_up(situation: &Situation<'_>, request: &ScaleUp, id: RunId, now: Timestamp) -> Result<Plan, Refusal> {
     let set = situation.workload;
-    let mut plan = situation.plan(id, now, Goal::ScaleUp { from: set.replicas, to: request.to }, &request.allowed);
-    let mut objections = check_cluster(situation, &request.allowed);
+    let mut plan = situation.plan(id, now, Goal::ScaleUp { from: set.replicas, to: request.to }, Vec::new());
+    let mut objections = check_cluster(situation);
     let rows = situation.remaining(set.replicas);
     let servers: Vec<_> = rows.filter_map(|row| promote::member_server(situation, &row.pod).ok()).collect();
     // The judgement of an engine is based on healthy members.
-    for from in if objections.is_empty() { set.replicas..request.to } else { 0..0 } {
+    for from in if request.overrides.remaining(objections.clone()).is_empty() { set.replicas..request.to } else { 0..0 }
+    {
         let ordinal = set.first_ordinal.saturating_add(from);
         let pod = set.pod_name(ordinal);
         let orphaned: Vec<_> = situation.report.orphaned_claims.iter().filter(|one| one.ordinal == ordinal).collect();
@@ -66,7 +65,7 @@ pub fn scale_up(situation: &Situation<'_>, request: &ScaleUp, id: RunId, now: Ti
         found.extend(check_template_role(situation));
         found.extend(check_orphaned(situation, &member, &orphaned, &addition.old_volume));
         found.retain(|objection| !objections.contains(objection));
-        objections.extend(without_overridden(found, &request.allowed));
+        objections.extend(found);
         plan.interim_notes.extend(orphaned.iter().map(|one| {
             let reused = || format!("{pod} starts on pvc/{} with its old data", one.claim.name);
             if member.reuses_volume { reused() } else { claim_deletion_note(&one.claim, one.node.as_ref()) }
@@ -76,10 +75,10 @@ pub fn scale_up(situation: &Situation<'_>, request: &ScaleUp, id: RunId, now: Ti
         );
         add_steps(&mut plan, situation, &member, &orphaned, addition);
     }
-    if !objections.is_empty() {
+    plan.accepted = request.overrides.accept(objections).map_err(|objections| {
         let operation = format!("{}, {} -> {} replicas", situation.display(), set.replicas, request.to);
-        return Err(Refusal { operation, objections });
-    }
+        Refusal { operation, objections }
+    })?;
     for step in &mut plan.steps {
         step.timeout = request.step_timeout.unwrap_or(step.timeout);
     }
@@ -133,11 +132,11 @@ fn add_steps(
 }
 
 /// The reasons against any new member: the current ones must be a healthy cluster, as after a scale-down.
-fn check_cluster(situation: &Situation<'_>, allowed: &[String]) -> Vec<Objection> {
+fn check_cluster(situation: &Situation<'_>) -> Vec<Objection> {
     let (set, head) = (situation.workload, &situation.report.head);
     if set.replicas == 0 {
         let rule = "a member is added to a running cluster";
-        let objection = Objection::new("noMember", ObjectionKind::Permanent, "the StatefulSet has no members", rule);
+        let objection = Rule::NotReady.permanent("the StatefulSet has no members").limit(rule);
         return vec![objection.hint(if situation.remaining(0).next().is_some() {
             "make sure that its template starts no second primary or cluster, then use `kubectl scale`"
         } else {
@@ -146,22 +145,21 @@ fn check_cluster(situation: &Situation<'_>, allowed: &[String]) -> Vec<Objection
     }
     let has_rollout = matches!(head.rollout, Rollout::InProgress { .. } | Rollout::Stuck { .. })
         || head.partition.is_some_and(|partition| partition > set.replicas);
-    let mut found = scale_down_objections(situation, set.replicas, allowed);
+    let mut found = scale_down_objections(situation, set.replicas);
     // Another member can only help a PDB and synchronous replication. A paused rollout gives new pods the new revision.
-    found.retain(|one| !["pdb", "syncStandby"].contains(&one.code) && (one.code != "rollout" || has_rollout));
+    found.retain(|one| {
+        !matches!(one.rule, Rule::PdbKept | Rule::MinReplicas) && (one.rule != Rule::Rollout || has_rollout)
+    });
     let split = situation.topology.findings.iter().find(|one| one.code == Code::SeparateCluster);
-    found.extend(split.map(|finding| {
-        Objection::new(
-            "clusters",
-            ObjectionKind::Transient,
-            finding.message.clone(),
-            "all members must be in one cluster",
-        )
-    }));
+    found.extend(
+        split.map(|finding| {
+            Rule::Clusters.transient(finding.message.clone()).limit("all members must be in one cluster")
+        }),
+    );
     let detached = situation.report.rows.iter().filter(|row| row.role == Known::Value(Role::Detached));
     found.extend(detached.map(|row| {
         let measured = format!("{} takes no part in the cluster", row.pod);
-        Objection::new("detached", ObjectionKind::Transient, measured, "all current members must be in the cluster")
+        Rule::NotReady.transient(measured).limit("all current members must be in the cluster")
     }));
     found
 }
@@ -174,17 +172,17 @@ fn check_template_role(situation: &Situation<'_>) -> Option<Objection> {
     let is_one_of_several = situation.statefulsets().count() > 1;
     let is_for_replicas = has_label(is_replica_label);
     let is_for_primary = has_label(is_primary_label) || (is_one_of_several && !is_for_replicas);
-    let risk = (is_for_primary && situation.has_manual_roles())
+    let risk = (is_for_primary && situation.topology.has_manual_roles())
         .then_some("may start a second primary")
         .or_else(|| engine::join_risk(situation.engine).filter(|_| !is_for_replicas))?;
     let measured = format!("the template of {} {risk}", set.display());
-    let hint = if is_one_of_several && situation.has_manual_roles() {
+    let hint = if is_one_of_several && situation.topology.has_manual_roles() {
         "scale up the StatefulSet of the replicas"
     } else {
         "check that the template adds a new member to the cluster"
     };
-    let objection = Objection::new("newCluster", ObjectionKind::Unknown, measured, "a new member must join the others");
-    Some(objection.hint(hint).allow(SELF_JOIN))
+    let objection = Rule::NewCluster.unknown(measured).limit("a new member must join the others");
+    Some(objection.hint(hint).under(Rule::SelfJoin))
 }
 
 /// The reasons not to reuse or to delete the orphaned PVCs of a new member.
@@ -198,20 +196,19 @@ fn check_orphaned(
     if let Some(busy) = orphaned.iter().find(|one| one.used_by.is_some() || one.claim.phase == "Terminating") {
         let state = busy.used_by.as_ref().map_or("terminating".to_owned(), |user| format!("used by pod/{user}"));
         let measured = format!("pvc/{} is {state}", busy.claim.name);
-        return Some(Objection::new("claim", ObjectionKind::Transient, measured, "an orphaned PVC must be unused"));
+        return Some(Rule::Claim.transient(measured).limit("an orphaned PVC must be unused"));
     }
     if !member.reuses_volume {
         let older = orphaned.iter().find(|one| situation.predates_members(&one.claim.name)).map(|one| {
             let rule = format!("the PVCs of {pod} are deleted only if the other members have all data");
-            Objection::new("lastCopy", ObjectionKind::Unknown, super::objections::older_claim(&one.claim.name), rule)
-                .allow("diverged")
+            Rule::Diverged.unknown(super::objections::older_claim(&one.claim.name)).limit(rule)
         });
         return check_deletion(situation, pod).filter(|_| !orphaned.is_empty()).or(older);
     }
     let names: Vec<String> = orphaned.iter().map(|one| format!("pvc/{}", one.claim.name)).collect();
     let refuse = |kind, why: &str| {
         let measured = format!("{pod} would start with the old data on {}: {why}", list(&names));
-        Objection::new("oldData", kind, measured, "a member must be able to catch up from its old data").hint(
+        Rule::StaleVolume.objection(kind, measured).hint(
             "pass --delete-pvcs to delete that data and start it empty; its template must then join it to the others",
         )
     };
@@ -231,7 +228,7 @@ fn check_orphaned(
         }
         OldVolume::CatchesUp => return None,
     };
-    Some(refuse(ObjectionKind::Unknown, why).allow("old-data"))
+    Some(refuse(ObjectionKind::Unknown, why).under(Rule::OldData))
 }
 
 /// Refuses to delete orphaned PVCs that may have the only copy of some data: `kubectl scale` may have removed their pod.
@@ -245,8 +242,10 @@ fn check_deletion(situation: &Situation<'_>, pod: &PodName) -> Option<Objection>
         {
             match clients::no_writes_routed(situation, pod) {
                 Verdict::Holds => return None,
-                Verdict::Unknown { why } => why,
-                Verdict::NotYet { .. } | Verdict::Broken { .. } => format!("a Service for writes selects {pod}"),
+                Verdict::Fails(objection) if objection.is_unknown() => objection.measured,
+                Verdict::Fails(_) => {
+                    format!("a Service for writes selects {pod}")
+                }
             }
         }
         (None, Known::Value(members)) if members.is_empty() => return None,
@@ -254,7 +253,7 @@ fn check_deletion(situation: &Situation<'_>, pod: &PodName) -> Option<Objection>
         (None, Known::Unknown(why)) => format!("the members of the cluster are unknown ({why})"),
     };
     let rule = format!("the PVCs of {pod} are deleted only if the other members have all data");
-    Some(Objection::new("lastCopy", ObjectionKind::Unknown, why, rule))
+    Some(Rule::CopyKept.unknown(why).limit(rule))
 }
 
 /// Runs the safety checks of an addition again.
@@ -263,11 +262,11 @@ pub(in crate::planner) fn recheck(
     plan: &Plan,
     (pod, revision, deletes_pvcs): (&PodName, &str, bool),
 ) -> Vec<Objection> {
-    let mut found = check_cluster(situation, &plan.overrides);
+    let mut found = plan.overrides().remaining(check_cluster(situation));
     found.extend(check_deletion(situation, pod).filter(|_| deletes_pvcs));
     found.extend((situation.workload.status.update_revision != revision).then(|| {
         let rule = "a new pod must have the template for which the plan was made";
-        Objection::new("rollout", ObjectionKind::Permanent, "the pod template has changed", rule)
+        Rule::Rollout.permanent("the pod template has changed").limit(rule)
     }));
     found
 }

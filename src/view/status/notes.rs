@@ -89,5 +89,5 @@ fn blocker_notes(row: &Row) -> impl Iterator<Item = Note<'_>> {
         Safe::Yes => [].as_slice(),
         Safe::No(blockers) | Safe::Unknown(blockers) => blockers.as_slice(),
     };
-    blockers.iter().map(|blocker| Note { why: &blocker.why, next: blocker.next.as_deref() })
+    blockers.iter().map(|blocker| Note { why: &blocker.measured, next: blocker.next.as_deref() })
 }

@@ -1,10 +1,11 @@
 //! Sample reports.
 
 use kubectl_stateful::analyze::report::{
-    Blocker, Head, OrphanedClaim, Owner, PdbSummary, PodState, Report, Rollout, Row, RowClaim, Safe, ServiceSummary,
+    Head, OrphanedClaim, Owner, PdbSummary, PodState, Report, Rollout, Row, RowClaim, Safe, ServiceSummary,
 };
 use kubectl_stateful::model::{
-    Code, Finding, Known, Lag, NodeName, PodName, Recognised, Role, Sessions, Severity, SyncRule, SyncState,
+    Code, Finding, Known, Lag, NodeName, Objection, PodName, Recognised, Role, Rule, Sessions, Severity, SyncRule,
+    SyncState,
 };
 
 const GI: u64 = 1 << 30;
@@ -19,7 +20,7 @@ pub(crate) fn healthy() -> Report {
             sessions: sessions(3, 9, 0),
             position: Some("0/5A2D1F8".to_owned()),
             safe: Safe::No(vec![blocker(
-                "primary",
+                Rule::Primary,
                 "primary: writes stop until another member is promoted",
                 Some("kubectl stateful promote db -n shop"),
             )]),
@@ -49,7 +50,7 @@ pub(crate) fn healthy() -> Report {
 /// The same StatefulSet after the node of its primary failed, with an orphaned PVC.
 pub(crate) fn broken() -> Report {
     let mut report = healthy();
-    let no_primary = || blocker("noPrimary", "there is no primary: this may be the newest copy", None);
+    let no_primary = || blocker(Rule::NoPrimary, "there is no primary: this may be the newest copy", None);
     report.head.ready = 2;
     report.head.primaries = Known::Value(Vec::new());
     report.head.sessions = Known::unknown("not reported by db-0");
@@ -65,7 +66,7 @@ pub(crate) fn broken() -> Report {
             used_bytes: Known::unknown("no response within 5s from the kubelet of node-1"),
             ..claim("data-db-0")
         }],
-        safe: Safe::No(vec![blocker("alreadyDown", "it is already terminating", None), no_primary()]),
+        safe: Safe::No(vec![blocker(Rule::AlreadyDown, "it is already terminating", None), no_primary()]),
         position: None,
         timeline: None,
         dns: None,
@@ -74,8 +75,10 @@ pub(crate) fn broken() -> Report {
     for (at, bytes) in [(1, 0), (2, 2 << 20)] {
         report.rows[at].lag =
             Some(Lag { bytes: Known::Value(bytes), delay_ms: Known::unknown("no primary to compare with") });
-        report.rows[at].safe =
-            Safe::No(vec![no_primary(), blocker("pdb", "pdb/db allows no disruption (2 healthy, 2 required)", None)]);
+        report.rows[at].safe = Safe::No(vec![
+            no_primary(),
+            blocker(Rule::Pdb, "pdb/db allows no disruption (2 healthy, 2 required)", None),
+        ]);
     }
     report.orphaned_claims = vec![OrphanedClaim {
         ordinal: 3,
@@ -144,7 +147,7 @@ pub(crate) fn generic() -> Report {
         })
         .collect();
     for row in &mut rows {
-        row.safe = Safe::Unknown(vec![blocker("roleUnknown", "cluster role unknown (no engine to query)", None)]);
+        row.safe = Safe::Unknown(vec![blocker(Rule::RoleUnknown, "cluster role unknown (no engine to query)", None)]);
     }
     rows[2].state = PodState::Pending("pod has unbound immediate PersistentVolumeClaims".to_owned());
     rows[2].node = None;
@@ -202,7 +205,8 @@ pub(crate) fn unresponsive() -> Report {
         row.lag = None;
         row.position = None;
         row.timeline = None;
-        row.safe = Safe::Unknown(vec![blocker("roleUnknown", "cluster role unknown (no response within 5s)", None)]);
+        row.safe =
+            Safe::Unknown(vec![blocker(Rule::RoleUnknown, "cluster role unknown (no response within 5s)", None)]);
     }
     report
 }
@@ -280,8 +284,7 @@ pub(crate) fn row(set: &str, ordinal: u32) -> Row {
         position: None,
         timeline: Some(4),
         safe: Safe::Yes,
-        also_unknown: Vec::new(),
-        unready_blockers: Vec::new(),
+        objections: Vec::new(),
     }
 }
 
@@ -300,8 +303,8 @@ pub(crate) fn claim(name: &str) -> RowClaim {
     }
 }
 
-pub(crate) fn blocker(code: &'static str, why: &str, next: Option<&str>) -> Blocker {
-    Blocker { code, why: why.to_owned(), next: next.map(str::to_owned) }
+pub(crate) fn blocker(rule: Rule, why: &str, next: Option<&str>) -> Objection {
+    Objection { next: next.map(str::to_owned), ..rule.transient(why) }
 }
 
 fn lag(bytes: u64, delay_ms: u64) -> Lag {

@@ -4,6 +4,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use kubectl_stateful_mover::event::{Event, FaultKind, Outcome};
+use kubectl_stateful_mover::key::KeyPair;
+use kubectl_stateful_mover::request::{
+    Extent, ManifestRequest, PassKind, ReceiveRequest, STREAMS, SendRequest, VERSION, WRITE_SECONDS,
+};
 use serde::Serialize;
 use serde_json::Value;
 use tokio::sync::oneshot;
@@ -12,14 +17,9 @@ use tokio::time::Instant;
 use super::pods::{Side, VOLUMES_DIR, WORK_DIR};
 use super::{FinalCopy, RelocationContext};
 use crate::cluster::{Cluster, ClusterError, Stopwatch};
-use crate::model::{Answer, PodName, Probe};
+use crate::model::{Answer, Measure, PodName, Probe};
 use crate::phrase::{bytes, list};
-use crate::plan::{Measure, RelocatedClaim};
-use kubectl_stateful_mover::event::{Event, FaultKind, Outcome};
-use kubectl_stateful_mover::key::KeyPair;
-use kubectl_stateful_mover::request::{
-    Extent, ManifestRequest, PassKind, ReceiveRequest, STREAMS, SendRequest, VERSION, WRITE_SECONDS,
-};
+use crate::plan::RelocatedClaim;
 
 /// Timeout for installing the mover in a pod.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(120);

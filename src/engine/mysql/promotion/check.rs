@@ -6,8 +6,8 @@ use crate::engine::mysql::history::Gtids;
 use crate::engine::mysql::probed_pod::{ProbedPod, source};
 use crate::engine::mysql::server::Server;
 use crate::engine::mysql::{group, read_pods, semi_sync, topology};
-use crate::model::Role;
-use crate::plan::{Check, EngineCheck, Verdict};
+use crate::model::{Role, Verdict};
+use crate::plan::{Check, EngineCheck};
 
 /// Builds a check of this engine.
 pub(super) fn check(code: &str, params: &[(&str, &str)], description: String) -> Check {

@@ -7,8 +7,8 @@ use crate::engine::mysql::history::Gtids;
 use crate::engine::mysql::probed_pod::{ProbedPod, source};
 use crate::engine::mysql::server::Server;
 use crate::engine::{MemberServer, PromotionRequest};
+use crate::model::{Objection, Rule};
 use crate::phrase::few;
-use crate::plan::{Objection, ObjectionKind};
 
 /// Returns all objections against the candidate.
 pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
@@ -24,19 +24,13 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     objections.extend(check_events(switchover));
     objections.extend(switchover.primary.ignores_persisted_variables().then(|| {
         let measured = format!("persisted_globals_load is off on {}", switchover.from.pod.name);
-        permanent_objection("restartsWritable", measured, "the old primary must not restart writable")
+        Rule::RoleKept
+            .permanent(measured)
+            .limit("the old primary must not restart writable")
             .hint("start the server without --persisted-globals-load=OFF")
     }));
     objections.extend(semi_sync_settings::objections(switchover));
     objections
-}
-
-pub(super) fn permanent_objection(
-    code: &'static str,
-    measured: impl Into<String>,
-    rule: impl Into<String>,
-) -> Objection {
-    Objection::new(code, ObjectionKind::Permanent, measured, rule)
 }
 
 /// Returns all members with their servers.
@@ -50,10 +44,13 @@ pub(super) fn check_gtids<'c>(members: impl Iterator<Item = (&'c MemberServer, &
     let rule = "a replica can change its source only with GTIDs";
     let without_gtids = members.clone().filter(|(_, server)| server.executed_gtids().is_none());
     let by_position = members.filter(|(_, server)| server.channels.iter().any(|channel| !channel.by_gtid));
-    let without_gtids = without_gtids
-        .map(|(member, _)| permanent_objection("gtid", format!("GTIDs are not enabled on {}", member.pod.name), rule));
+    let without_gtids = without_gtids.map(|(member, _)| {
+        Rule::Settings.permanent(format!("GTIDs are not enabled on {}", member.pod.name)).limit(rule)
+    });
     let by_position = by_position.map(|(member, _)| {
-        permanent_objection("gtid", format!("{} replicates by binary log position, not by GTID", member.pod.name), rule)
+        Rule::Settings
+            .permanent(format!("{} replicates by binary log position, not by GTID", member.pod.name))
+            .limit(rule)
             .hint("set `SOURCE_AUTO_POSITION = 1` on MySQL, `MASTER_USE_GTID = slave_pos` on MariaDB")
     });
     without_gtids.chain(by_position).collect()
@@ -76,32 +73,29 @@ fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
                 let measured =
                     format!("{name} replicates from {}, not from {}", from(channel), switchover.from.pod.name);
                 objections.push(
-                    permanent_objection(
-                        "source",
-                        measured,
-                        "all replicas must replicate from the primary before a switchover",
-                    )
-                    .hint(switchover.from.repair_hint()),
+                    Rule::Replicating
+                        .permanent(measured)
+                        .limit("all replicas must replicate from the primary before a switchover")
+                        .hint(switchover.from.repair_hint()),
                 );
             }
             [channel] if channel.delay_seconds > 0 => {
                 let measured = format!("{name} applies transactions with a delay of {}s", channel.delay_seconds);
-                objections.push(permanent_objection(
-                    "replayDelayed",
-                    measured,
-                    "replicas must not have a configured delay",
-                ));
+                objections
+                    .push(Rule::Replicating.permanent(measured).limit("replicas must not have a configured delay"));
             }
             [channel] if !channel.is_receiving() || !channel.is_applying() => {
                 let measured = format!("{name} does not replicate ({})", channel.state());
                 let rule = "every replica must receive and apply transactions";
-                objections.push(Objection::new("notReplicating", ObjectionKind::Transient, measured, rule));
+                objections.push(Rule::Replicating.transient(measured).limit(rule));
             }
             [_] => {}
             channels => {
                 let measured = format!("{name} has {} sources", channels.len());
                 objections.push(
-                    permanent_objection("source", measured, "the primary must be the only source of every replica")
+                    Rule::Replicating
+                        .permanent(measured)
+                        .limit("the primary must be the only source of every replica")
                         .hint(format!("{}; a member that has diverged needs `rebuild`", switchover.from.repair_hint())),
                 );
             }
@@ -109,7 +103,9 @@ fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
         if server.is_writable {
             let measured = format!("{name} is writable: read_only is off");
             objections.push(
-                permanent_objection("writable", measured, "only the primary may be writable")
+                Rule::TwoPrimaries
+                    .permanent(measured)
+                    .limit("only the primary may be writable")
                     .hint(format!("run `SET GLOBAL read_only = ON` on {name}")),
             );
         }
@@ -125,13 +121,13 @@ pub(super) fn check_no_errant_transactions(
 ) -> Option<Objection> {
     let gtids = errant_transactions(primary, server)?;
     let measured = format!("{} has errant transactions that the primary does not have: {gtids}", member.pod.name);
-    let objection = permanent_objection("errant", measured, "all members must have the same transactions");
+    let objection = Rule::History.permanent(measured).limit("all members must have the same transactions");
     Some(
         objection
             .hint(
                 "re-clone this replica, unless they are older than the binary log of a primary that was cloned itself",
             )
-            .allow("errant"),
+            .under(Rule::Errant),
     )
 }
 
@@ -141,7 +137,7 @@ pub(super) fn check_filters(member: &MemberServer, server: &Server) -> Option<Ob
         server.channels.iter().flat_map(|channel| &channel.filters).chain(&server.binlog_filters).collect();
     (!filters.is_empty()).then(|| {
         let measured = format!("{} filters replication: {}", member.pod.name, few(&filters));
-        permanent_objection("filters", measured, "the new primary and its replicas must have all data").allow("filters")
+        Rule::Filters.permanent(measured)
     })
 }
 
@@ -150,12 +146,8 @@ fn check_events(switchover: &Switchover<'_>) -> Option<Objection> {
     let (from, to) = (&switchover.from.pod.name, &switchover.request.candidate.pod.name);
     let measured = format!("{from} has scheduled events: {}", switchover.primary.events.as_ref()?);
     let objection =
-        permanent_objection("events", measured, format!("they would not run on {to}, and could still write to {from}"));
-    Some(
-        objection
-            .hint(format!("run `ALTER EVENT ... DISABLE` now, and `ALTER EVENT ... ENABLE` on {to} afterwards"))
-            .allow("events"),
-    )
+        Rule::Events.permanent(measured).limit(format!("they would not run on {to}, and could still write to {from}"));
+    Some(objection.hint(format!("run `ALTER EVENT ... DISABLE` now, and `ALTER EVENT ... ENABLE` on {to} afterwards")))
 }
 
 /// The candidate needs a stable host name, and a binary log with everything that the other replicas are missing.
@@ -168,16 +160,14 @@ pub(super) fn check_promotable(
     let mut objections = Vec::from_iter(check_filters(&request.candidate, candidate));
     if request.candidate.host.is_none() {
         let measured = format!("{name} has no DNS name in the governing Service");
-        objections.push(permanent_objection(
-            "noName",
-            measured,
-            "the other members need a stable DNS name to connect to it",
-        ));
+        objections
+            .push(Rule::Clients.permanent(measured).limit("the other members need a stable DNS name to connect to it"));
     }
     let logs_updates = candidate.is_on("log_replica_updates") || candidate.is_on("log_slave_updates");
     if !candidate.is_on("log_bin") || !logs_updates {
         let measured = format!("{name} does not log received transactions (log_bin, log_replica_updates)");
-        objections.push(permanent_objection("log", measured, "the other members will replicate from its binary log"));
+        objections
+            .push(Rule::Settings.permanent(measured).limit("the other members will replicate from its binary log"));
     }
     let purged = candidate.variable("gtid_purged").and_then(Gtids::parse_set);
     for (member, server) in siblings {
@@ -185,11 +175,11 @@ pub(super) fn check_promotable(
             purged.as_ref().zip(server.executed_gtids()).and_then(|(purged, executed)| purged.difference(&executed));
         if missing.is_some_and(|missing| !missing.is_empty()) {
             let measured = format!("{name} has purged binary logs that {} still needs", member.pod.name);
-            objections.push(permanent_objection(
-                "purged",
-                measured,
-                "the candidate must have all transactions that other replicas are missing",
-            ));
+            objections.push(
+                Rule::Incomplete
+                    .permanent(measured)
+                    .limit("the candidate must have all transactions that other replicas are missing"),
+            );
         }
     }
     objections
@@ -201,19 +191,14 @@ pub(super) fn check_versions<'c>(
     members: impl Iterator<Item = (&'c MemberServer, &'c Server)> + Clone,
 ) -> Vec<Objection> {
     let Some(candidate_version) = candidate.release() else {
-        return vec![Objection::new(
-            "version",
-            ObjectionKind::Unknown,
-            "unknown candidate version",
-            "unknown counts as unsafe",
-        )];
+        return vec![Rule::Settings.unknown("unknown candidate version").limit("unknown counts as unsafe")];
     };
     // Older versions do not know `CHANGE REPLICATION SOURCE TO`.
     let is_unsupported =
         |server: &Server| !server.is_mariadb() && server.release().is_some_and(|release| release[..] < [8, 0, 23][..]);
     if let Some((member, server)) = members.clone().find(|(_, server)| is_unsupported(server)) {
         let measured = format!("{} runs MySQL {}", member.pod.name, server.short_version());
-        return vec![permanent_objection("version", measured, "a promotion needs MySQL 8.0.23 or later")];
+        return vec![Rule::Settings.permanent(measured).limit("a promotion needs MySQL 8.0.23 or later")];
     }
     let older = members.filter(|(_, server)| server.release().is_none_or(|version| version < candidate_version));
     older
@@ -224,7 +209,7 @@ pub(super) fn check_versions<'c>(
                 server.short_version(),
                 candidate.short_version()
             );
-            permanent_objection("version", measured, "a replica must not be older than its source")
+            Rule::Settings.permanent(measured).limit("a replica must not be older than its source")
         })
         .collect()
 }

@@ -11,8 +11,7 @@
 //!          from the new primary unless it has unreplicated transactions
 //! ```
 
-use super::eligibility::{self, permanent_objection};
-use super::{read_pods, semi_sync_settings, server_state, steps};
+use super::{eligibility, read_pods, semi_sync_settings, server_state, steps};
 use crate::engine::mysql::channel::Channel;
 use crate::engine::mysql::server::Server;
 use crate::engine::script::probe_argv;
@@ -20,9 +19,9 @@ use crate::engine::{
     DataLoss, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect, Rejoin,
     answer,
 };
-use crate::model::{Known, Probe, is_at};
+use crate::model::{Known, Objection, Probe, Rule, is_at};
 use crate::phrase::count;
-use crate::plan::{Objection, ObjectionKind, Step, Timeout};
+use crate::plan::{Step, Timeout};
 
 /// The ID of the probe for unreplicated transactions.
 const DATA_LOSS_PROBE: &str = "mysql-remains";
@@ -85,7 +84,7 @@ impl<'a> Failover<'a> {
         let read = |member: &MemberServer| {
             server_state(answers, member).map_err(|why| {
                 let measured = format!("{} does not respond: {why}", member.pod.name);
-                Objection::new("unresponsive", ObjectionKind::Unknown, measured, "all remaining members must respond")
+                Rule::Unresponsive.unknown(measured).limit("all remaining members must respond")
             })
         };
         let candidate = read(&request.candidate)?;
@@ -119,7 +118,7 @@ impl<'a> Failover<'a> {
         let mut objections = eligibility::check_gtids(self.members());
         objections.extend(self.rejoin_objection());
         objections.extend(self.check_replication(answers));
-        if objections.iter().all(|objection| objection.allow.is_some() && objection.code != "diverged") {
+        if objections.iter().all(|objection| objection.can_be_overridden() && objection.rule != Rule::Diverged) {
             objections.extend(self.check_most_advanced());
         }
         objections.extend(eligibility::check_promotable(self.request, &self.candidate, &self.siblings));
@@ -144,8 +143,7 @@ impl<'a> Failover<'a> {
         } else {
             format!("{version} does not persist read_only across restarts")
         };
-        let objection =
-            permanent_objection("restartsWritable", measured, "the failed primary must not restart writable");
+        let objection = Rule::RoleKept.permanent(measured).limit("the failed primary must not restart writable");
         Some(objection.hint(
             "fail over manually: make sure that the failed primary cannot start; on the most advanced replica, run \
              `STOP SLAVE; RESET SLAVE ALL` and set read_only = OFF; on the others, run `CHANGE MASTER TO MASTER_HOST`",
@@ -166,11 +164,11 @@ impl<'a> Failover<'a> {
         for (member, server) in self.members() {
             let name = &member.pod.name;
             if server.is_writable {
-                objections.push(permanent_objection(
-                    "writable",
-                    format!("{name} is writable: read_only is off"),
-                    "only the primary may be writable",
-                ));
+                objections.push(
+                    Rule::TwoPrimaries
+                        .permanent(format!("{name} is writable: read_only is off"))
+                        .limit("only the primary may be writable"),
+                );
             }
             if server.channels.is_empty() && name != self.candidate_name() {
                 objections.push(FailedPrimary::diverged_replica(name, "replicates from no server"));
@@ -178,37 +176,30 @@ impl<'a> Failover<'a> {
             }
             let [channel] = server.channels.as_slice() else {
                 let measured = format!("{name} has {} sources", server.channels.len());
-                objections.push(permanent_objection(
-                    "source",
-                    measured,
-                    "the primary must be the only source of every replica",
-                ));
+                objections.push(
+                    Rule::Replicating.permanent(measured).limit("the primary must be the only source of every replica"),
+                );
                 continue;
             };
             let source = eligibility::source_of(&probed_pods, channel);
             if !is_direct(channel) && !direct.clone().any(|(member, _)| member.pod.name == source) {
                 let measured = format!("{name} replicates from {source}, not from {}", self.failed_primary.pod);
-                objections.push(permanent_objection(
-                    "source",
-                    measured,
-                    "all replicas must replicate from the failed primary",
-                ));
+                objections.push(
+                    Rule::Replicating.permanent(measured).limit("all replicas must replicate from the failed primary"),
+                );
             }
             if channel.delay_seconds > 0 {
                 let measured = format!("{name} applies transactions with a delay of {}s", channel.delay_seconds);
-                objections.push(permanent_objection(
-                    "replayDelayed",
-                    measured,
-                    "replicas must not have a configured delay",
-                ));
+                objections
+                    .push(Rule::Replicating.permanent(measured).limit("replicas must not have a configured delay"));
             }
             if !channel.is_applying() {
                 let measured = format!("{name} does not apply transactions ({})", channel.state());
-                objections.push(permanent_objection(
-                    "notApplying",
-                    measured,
-                    "received transactions must be applied before the promotion",
-                ));
+                objections.push(
+                    Rule::Replicating
+                        .permanent(measured)
+                        .limit("received transactions must be applied before the promotion"),
+                );
             }
             if is_direct(channel) && channel.is_receiving() {
                 objections.push(self.failed_primary.still_connected(name, "replica_net_timeout"));
@@ -228,15 +219,13 @@ impl<'a> Failover<'a> {
                 .and_then(|candidate_gtids| server.received_and_executed_gtids()?.difference(candidate_gtids))
             else {
                 let measured = format!("it is unknown whether {other} has transactions that {name} does not have");
-                return Some(Objection::new("position", ObjectionKind::Unknown, measured, "unknown counts as unsafe"));
+                return Some(Rule::NotRead.unknown(measured));
             };
             (!missing.is_empty()).then(|| {
-                permanent_objection(
-                    "behind",
-                    format!("{other} has transactions that {name} does not have: {missing}"),
-                    "the most advanced replica must be promoted",
-                )
-                .hint(format!("use --to {other}"))
+                Rule::Lag
+                    .permanent(format!("{other} has transactions that {name} does not have: {missing}"))
+                    .limit("the most advanced replica must be promoted")
+                    .hint(format!("use --to {other}"))
             })
         });
         others.collect()

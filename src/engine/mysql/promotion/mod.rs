@@ -29,8 +29,8 @@ use super::server::Server;
 use super::{read_pods, semi_sync};
 use crate::engine::promotion::MemberAnswers;
 use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect, SwitchoverPath};
-use crate::plan::{Objection, Step};
-
+use crate::model::Objection;
+use crate::plan::Step;
 pub(super) use check::judge;
 pub(super) use failover::measure_data_loss;
 pub(super) use repair::repair;

@@ -1,11 +1,12 @@
 //! Repairs asynchronous replication, so that all members replicate from the given primary.
 
 use super::check::{check, has_all_transactions};
-use super::eligibility::{check_filters, check_gtids, check_no_errant_transactions, permanent_objection, source_of};
+use super::eligibility::{check_filters, check_gtids, check_no_errant_transactions, source_of};
 use super::{failover, read_pods, server_state, steps};
 use crate::engine::mysql::server::Server;
 use crate::engine::{FailedPrimary, MemberServer, ProbeAnswers, Promotion, Rejoin, RepairRequest};
-use crate::plan::{Step, Verdict};
+use crate::model::{Objection, Rule, Verdict};
+use crate::plan::Step;
 
 /// Returns the steps that are missing; `None` if a member does not respond, and for Group Replication.
 pub(in crate::engine::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &RepairRequest<'_>) -> Option<Promotion> {
@@ -22,14 +23,10 @@ pub(in crate::engine::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
                 .objections
                 .extend(sources.filter_map(|source| request.check_upstream(answers, member, Some(&source))));
         }
-        if let Verdict::NotYet { why, .. } | Verdict::Unknown { why } | Verdict::Broken { why } =
+        if let Verdict::Fails(Objection { measured: why, .. }) =
             has_all_transactions(name, None, &primary, &probed_pods)
         {
-            repair.objections.push(permanent_objection(
-                "behind",
-                why,
-                "the member with all transactions must be promoted",
-            ));
+            repair.objections.push(Rule::Lag.permanent(why).limit("the member with all transactions must be promoted"));
         }
         repair.objections.extend(check_filters(to, &primary));
         let complete =
@@ -47,7 +44,7 @@ pub(in crate::engine::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
     for (member, server) in &replicas {
         let replica = &member.pod.name;
         let refuse = |measured: String| {
-            permanent_objection("source", measured, "every replica must be read-only, with one source")
+            Rule::Replicating.permanent(measured).limit("every replica must be read-only, with one source")
         };
         match (server.channels.as_slice(), with_credentials) {
             _ if server.is_writable => {

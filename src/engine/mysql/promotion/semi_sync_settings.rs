@@ -2,11 +2,10 @@
 //! or commits would block.
 
 use super::Switchover;
-use super::eligibility::permanent_objection;
 use crate::engine::MemberServer;
 use crate::engine::mysql::semi_sync::{self, Flag};
 use crate::engine::mysql::server::Server;
-use crate::plan::Objection;
+use crate::model::{Objection, Rule};
 
 /// Boolean system variables, each with its new value.
 pub(super) type Flags = Vec<(&'static str, bool)>;
@@ -38,14 +37,14 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
         let measured = format!("{to} has no rpl_semi_sync_source_enabled: the plugin is not installed");
         let rule = format!("semi-synchronous replication is enabled on {from} and must stay enabled");
         objections.push(
-            permanent_objection("semiSync", measured, rule).hint("install it as on the primary (`INSTALL PLUGIN`)"),
+            Rule::Settings.permanent(measured).limit(rule).hint("install it as on the primary (`INSTALL PLUGIN`)"),
         );
     }
     let (required, available) = ack_counts(switchover);
     if available < required {
         let measured = format!("{available} of {required} required replicas would acknowledge commits of {to}");
         let hint = "set rpl_semi_sync_replica_enabled on the replicas, or require fewer acknowledgements";
-        objections.push(permanent_objection("semiSync", measured, "commits must not block").hint(hint));
+        objections.push(Rule::Settings.permanent(measured).limit("commits must not block").hint(hint));
     }
     objections
 }

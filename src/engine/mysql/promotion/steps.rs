@@ -3,15 +3,12 @@
 use super::Switchover;
 use super::check::check;
 use super::semi_sync_settings::{self, Flags};
-use crate::engine::mysql::group;
-use crate::engine::mysql::operations;
 use crate::engine::mysql::probed_pod::ProbedPod;
 use crate::engine::mysql::server::Server;
+use crate::engine::mysql::{group, operations};
 use crate::engine::{FailedPrimary, MemberServer, Promotion};
-use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, Objection, ObjectionKind, Operation, Process, Reversal, Step, Timeout,
-    Undo, When,
-};
+use crate::model::{Objection, Rule};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Operation, Process, Reversal, Step, Timeout, Undo, When};
 
 /// Timeout of a command that changes roles.
 const COMMAND_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -369,11 +366,12 @@ fn group_objections(probed_pods: &[ProbedPod<'_>], candidate: &ProbedPod<'_>) ->
     let online = candidate.server.as_ref().is_ok_and(|server| server.own_row().is_some_and(group::is_online));
     let offline = (!online).then(|| {
         let measured = format!("{} is not online in its group", candidate.name());
-        Objection::new("notOnline", ObjectionKind::Transient, measured, "only an online member can become the primary")
+        Rule::NotReady.transient(measured).limit("only an online member can become the primary")
     });
     let quorum = group::objections(probed_pods, candidate).into_iter().next().map(|objection| {
-        let why = objection.why.value().cloned().unwrap_or_else(|| "the state of the group is unknown".to_owned());
-        Objection::new("quorum", ObjectionKind::Transient, why, "all members must be online during a switchover")
+        let why =
+            if objection.is_unknown() { "the state of the group is unknown".to_owned() } else { objection.measured };
+        Rule::QuorumKept.transient(why).limit("all members must be online during a switchover")
     });
     offline.into_iter().chain(quorum).collect()
 }

@@ -1,12 +1,11 @@
-use super::super::MYSQL;
-use super::super::probe;
 use super::super::tests::{BOTH, MARIA, MY, NAMES, answer, pods};
+use super::super::{MYSQL, probe};
 use crate::engine::tests::{allow_running, probe_stdout, recorded};
 use crate::engine::{
     FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, RepairRequest, SwitchoverPath,
 };
-use crate::model::{Answer, Known, Pod, ProbeOutput, Workload};
-use crate::plan::{Check, Effect, EngineCheck, ObjectRef, Step, Undo, Verdict, When};
+use crate::model::{Answer, Known, Objection, ObjectionKind, Pod, ProbeOutput, Rule, Verdict, Workload};
+use crate::plan::{Check, Effect, EngineCheck, ObjectRef, Step, Undo, When};
 
 fn member_server(name: &str) -> MemberServer {
     let pod = ObjectRef { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() };
@@ -50,7 +49,7 @@ fn promotion(folder: &str, scene: &str) -> Promotion {
 }
 
 fn objections(promotion: &Promotion) -> Vec<(&'static str, &str)> {
-    promotion.objections.iter().map(|one| (one.code, one.measured.as_str())).collect()
+    promotion.objections.iter().map(|one| (one.rule.code(), one.measured.as_str())).collect()
 }
 
 #[test]
@@ -83,9 +82,9 @@ fn a_replica_is_promoted_after_the_old_primary_is_fenced_and_replicates_from_it(
 #[test]
 fn unfit_candidates_are_refused_with_the_reason() {
     let codes = |folder, scene| objections(&promotion(folder, scene)).iter().map(|(code, _)| *code).collect::<Vec<_>>();
-    assert_eq!(codes(MY, "stopped"), ["notReplicating"], "db-2 would miss transactions");
-    assert_eq!(codes(MY, "cut"), ["notReplicating"]);
-    assert_eq!(codes(MY, "delayed"), ["replayDelayed"]);
+    assert_eq!(codes(MY, "stopped"), ["replicating"], "db-2 would miss transactions");
+    assert_eq!(codes(MY, "cut"), ["replicating"]);
+    assert_eq!(codes(MY, "delayed"), ["replicating"]);
     assert_eq!(codes(MY, "chained"), ["writable", "source", "errant"]);
     for folder in BOTH {
         assert_eq!(codes(folder, "errant"), ["writable", "errant"], "{folder}");
@@ -94,7 +93,7 @@ fn unfit_candidates_are_refused_with_the_reason() {
         let text = |one: &str| recorded(&format!("mysql/9.7.4/healthy-{one}.txt"));
         let changed = |one: &str| if one == name { text(one).replace(from, to) } else { text(one) };
         let promotion = promotion_of(&NAMES.map(|one| probe_stdout(one, probe::ID, &changed(one))));
-        promotion.objections.iter().map(|one| one.code).collect::<Vec<_>>()
+        promotion.objections.iter().map(|one| one.rule.code()).collect::<Vec<_>>()
     };
     assert_eq!(with("db-0", "gtid_mode\tON", "gtid_mode\tOFF"), ["gtid"]);
     assert_eq!(with("db-1", "log_bin\tON", "log_bin\tOFF"), ["log"]);
@@ -152,7 +151,7 @@ fn semi_synchronous_replication_stays_enabled_and_has_enough_replicas() {
     assert!(semi_sync.notes.concat().contains("commits on db-1 wait for 1 of 2 replicas"), "{:?}", semi_sync.notes);
 
     let refused = |promotion: &Promotion| {
-        let objections = promotion.objections.iter().filter(|one| one.code == "semiSync");
+        let objections = promotion.objections.iter().filter(|one| one.rule == Rule::Settings);
         objections.map(|one| one.measured.clone()).collect::<Vec<_>>()
     };
     let without = ["db-1 has no rpl_semi_sync_source_enabled: the plugin is not installed"];
@@ -182,13 +181,13 @@ fn a_failover_notes_the_semi_synchronous_replication_of_the_new_primary() {
 fn checks_of_a_switchover_are_judged_from_the_members_answers() {
     let judge = |code, pod, scene: &str| judge_rejoin(code, pod, "db-0", &NAMES.map(|name| answer(MY, scene, name)));
     assert_eq!(judge("primary", "db-0", "healthy"), Verdict::Holds);
-    assert!(matches!(judge("primary", "db-1", "healthy"), Verdict::NotYet { .. }));
+    assert!(judge("primary", "db-1", "healthy").is(ObjectionKind::Transient));
     assert_eq!(judge("fenced", "db-1", "healthy"), Verdict::Holds);
-    assert!(matches!(judge("fenced", "db-0", "healthy"), Verdict::Broken { .. }));
+    assert!(judge("fenced", "db-0", "healthy").is(ObjectionKind::Permanent));
     assert_eq!(judge("replicates-from", "db-1", "healthy"), Verdict::Holds);
-    assert!(matches!(judge("replicates-from", "db-1", "cut"), Verdict::NotYet { .. }));
-    assert!(matches!(judge("replicates-from", "db-2", "chained"), Verdict::NotYet { .. }));
-    assert!(matches!(judge("replicates-from", "db-2", "split"), Verdict::Broken { .. }));
+    assert!(judge("replicates-from", "db-1", "cut").is(ObjectionKind::Transient));
+    assert!(judge("replicates-from", "db-2", "chained").is(ObjectionKind::Transient));
+    assert!(judge("replicates-from", "db-2", "split").is(ObjectionKind::Permanent));
 }
 
 /// Executed and received GTIDs of the recorded members.
@@ -306,7 +305,7 @@ fn gtids_that_cannot_be_read_do_not_prove_that_the_old_primary_has_accepted_no_w
         judge_rejoin("no-errant", "db-0", "db-1", &[old_primary, answer(MY, "healthy", "db-1")])
     };
     assert_eq!(with(ALL), Verdict::Holds);
-    assert!(matches!(with("garbled:x"), Verdict::Unknown { .. }));
+    assert!(with("garbled:x").is(ObjectionKind::Unknown));
 }
 
 #[test]
@@ -339,7 +338,7 @@ fn transactions_of_a_failed_mariadb_primary_are_looked_up_in_the_new_primarys_bi
     assert_eq!(contained("db-1", "db-2", UNCHANGED), Verdict::broken(why));
     // A higher number of another server proves nothing.
     let diverged = ("db-1", "gtid_binlog_state\t0-100-8", "gtid_binlog_state\t0-100-2,0-101-9");
-    assert!(matches!(contained("db-2", "db-1", diverged), Verdict::Broken { .. }));
+    assert!(contained("db-2", "db-1", diverged).is(ObjectionKind::Permanent));
     let unknown = ("db-1", "gtid_binlog_state\t0-100-8", "other\t");
     let why = "it is unknown whether db-2 has transactions that db-1 does not have";
     assert_eq!(contained("db-2", "db-1", unknown), Verdict::unknown(why));
@@ -388,8 +387,9 @@ fn unreplicated_transactions_of_mariadb_are_counted_one_by_one() {
 
 #[test]
 fn unfit_failover_candidates_are_refused_with_the_reason() {
-    let codes =
-        |outputs, ready| failover(outputs, None, ready).objections.into_iter().map(|one| one.code).collect::<Vec<_>>();
+    let codes = |outputs, ready| {
+        failover(outputs, None, ready).objections.into_iter().map(|one| one.rule.code()).collect::<Vec<_>>()
+    };
     let more = ALL.replace("1-3", "1-4");
     assert_eq!(codes(without_primary(MY, "healthy", ("db-2", ALL, &more)), true), ["behind"]);
     assert_eq!(codes(without_primary(MY, "healthy", ("db-1", ALL, &more)), true), [] as [&str; 0]);
@@ -399,16 +399,16 @@ fn unfit_failover_candidates_are_refused_with_the_reason() {
     let chained = |source| without_primary(MY, "healthy", ("db-2", "db-0.db", source));
     assert_eq!(codes(chained("db-1.db"), true), [] as [&str; 0], "as after an interrupted switchover");
     assert_eq!(codes(chained("other.example.com"), true), ["source"]);
-    assert_eq!(codes(without_primary(MY, "delayed", UNCHANGED), true), ["replayDelayed"]);
-    assert_eq!(codes(without_primary(MY, "group-healthy", UNCHANGED), true), ["noPromotion"]);
+    assert_eq!(codes(without_primary(MY, "delayed", UNCHANGED), true), ["replicating"]);
+    assert_eq!(codes(without_primary(MY, "group-healthy", UNCHANGED), true), ["unsupported"]);
     assert_eq!(
         codes(without_primary(MARIA, "healthy", UNCHANGED), true),
-        ["restartsWritable"],
+        ["roleKept"],
         "this recording has no home directory"
     );
     assert_eq!(codes(without_primary(MARIA, "orphaned", UNCHANGED), true), [] as [&str; 0]);
     let elsewhere = ("db-1", "home\t/var/lib/mysql", "home\t/home/mysql");
-    assert_eq!(codes(without_primary(MARIA, "orphaned", elsewhere), true), ["restartsWritable"]);
+    assert_eq!(codes(without_primary(MARIA, "orphaned", elsewhere), true), ["roleKept"]);
     let further = ("db-2", "Slave_Pos\t0-100-3", "Slave_Pos\t0-100-9");
     assert_eq!(codes(without_primary(MARIA, "orphaned", further), true), ["behind"]);
     assert!(codes(vec![answer(MY, "healthy", "db-1")], true) == ["unresponsive"]);
@@ -493,5 +493,8 @@ fn a_failover_stops_if_the_candidate_has_discarded_its_relay_log() {
     };
     assert_eq!(judge(&state), Verdict::Holds);
     let restarted = judge(&state.replace(ALL, &applied));
-    assert!(matches!(&restarted, Verdict::Broken { why } if why.contains("the data loss has grown")), "{restarted:?}");
+    assert!(
+        matches!(&restarted, Verdict::Fails(Objection { kind: ObjectionKind::Permanent, measured: why, .. }) if why.contains("the data loss has grown")),
+        "{restarted:?}"
+    );
 }

@@ -1,7 +1,7 @@
 //! The checks of a switchover.
 
-use crate::model::{Known, Member, Role, Topology};
-use crate::plan::{Check, EngineCheck, Verdict};
+use crate::model::{Known, Member, Role, Topology, Verdict};
+use crate::plan::{Check, EngineCheck};
 
 /// Builds a check of this engine.
 pub(super) fn check(code: &str, params: &[(&str, &str)], description: String) -> Check {

@@ -3,8 +3,7 @@
 use super::Switchover;
 use crate::engine::answer::one_line;
 use crate::engine::patroni::rest::{ClusterMember, ClusterView};
-use crate::model::{PodName, SyncState, Topology, Workload};
-use crate::plan::{Objection, ObjectionKind};
+use crate::model::{Objection, PodName, Rule, SyncState, Topology, Workload};
 
 /// A label on every StatefulSet of Crunchy PGO.
 const PGO: &str = "postgres-operator.crunchydata.com/cluster";
@@ -22,21 +21,13 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     objections
 }
 
-fn permanent_objection(code: &'static str, measured: impl Into<String>, rule: impl Into<String>) -> Objection {
-    Objection::new(code, ObjectionKind::Permanent, measured, rule)
-}
-
-fn transient_objection(code: &'static str, measured: impl Into<String>, rule: impl Into<String>) -> Objection {
-    Objection::new(code, ObjectionKind::Transient, measured, rule)
-}
-
 /// Patroni under Crunchy PGO accepts requests only with a client certificate of the operator.
 pub(super) fn check_not_pgo(workload: &Workload) -> Option<Objection> {
     let labels = &workload.meta.labels;
     let measured = format!("managed by Crunchy PGO (label {PGO})");
     let rule = "its Patroni accepts API requests only with a client certificate of the operator";
     let hint = "run `patronictl switchover` in container database";
-    labels.contains_key(PGO).then(|| permanent_objection("owner", measured, rule).hint(hint))
+    labels.contains_key(PGO).then(|| Rule::Owner.permanent(measured).limit(rule).hint(hint))
 }
 
 fn check_not_paused(switchover: &Switchover<'_>) -> Vec<Objection> {
@@ -44,7 +35,7 @@ fn check_not_paused(switchover: &Switchover<'_>) -> Vec<Objection> {
         || switchover.api_states.iter().any(|(_, api_state)| api_state.is_paused());
     let rule = "Patroni must not be paused during a switchover";
     let hint = "run `patronictl resume` first";
-    paused.then(|| permanent_objection("paused", "Patroni is paused", rule).hint(hint)).into_iter().collect()
+    paused.then(|| Rule::Manager.permanent("Patroni is paused").limit(rule).hint(hint)).into_iter().collect()
 }
 
 /// A new request would replace a scheduled switchover.
@@ -54,7 +45,9 @@ pub(super) fn check_none_scheduled(cluster: &ClusterView) -> Option<Objection> {
             |text: &Option<String>, missing: &str| text.as_deref().map_or_else(|| missing.to_owned(), one_line);
         let (to, at) = (text_or(&plan.to, "any member"), text_or(&plan.at, "an unknown time"));
         let measured = format!("a Patroni switchover to {to} is scheduled for {at}");
-        permanent_objection("scheduled", measured, "a new request would replace it")
+        Rule::Manager
+            .permanent(measured)
+            .limit("a new request would replace it")
             .hint("run `patronictl flush CLUSTER switchover` first")
     })
 }
@@ -70,7 +63,7 @@ fn check_leader(switchover: &Switchover<'_>) -> Vec<Objection> {
             format!("Patroni has {} as the leader, but {} accepts writes", others.join(" and "), switchover.leader)
         }
     };
-    vec![transient_objection("leader", measured, "the leader must be the server that accepts writes")]
+    vec![Rule::PrimaryKept.transient(measured).limit("the leader must be the server that accepts writes")]
 }
 
 /// All members stream, on the leader's timeline.
@@ -81,11 +74,11 @@ fn check_all_streaming(switchover: &Switchover<'_>) -> Vec<Objection> {
         let name = one_line(&listed.name);
         if !listed.is_streaming() {
             let state = listed.state.as_deref().map_or_else(|| "in an unknown state".to_owned(), one_line);
-            objections.push(transient_objection(
-                "notRunning",
-                format!("{name} is {state}"),
-                "all members must stream before a switchover",
-            ));
+            objections.push(
+                Rule::NotReady
+                    .transient(format!("{name} is {state}"))
+                    .limit("all members must stream before a switchover"),
+            );
         } else if leader_timeline.is_none() || listed.timeline != leader_timeline {
             let describe =
                 |timeline: Option<u32>| timeline.map_or_else(|| "unknown".to_owned(), |timeline| timeline.to_string());
@@ -94,7 +87,7 @@ fn check_all_streaming(switchover: &Switchover<'_>) -> Vec<Objection> {
                 describe(listed.timeline),
                 describe(leader_timeline)
             );
-            objections.push(transient_objection("timeline", measured, "all members must be on the leader's timeline"));
+            objections.push(Rule::History.transient(measured).limit("all members must be on the leader's timeline"));
         }
     }
     objections
@@ -105,14 +98,11 @@ pub(super) fn check_promotable(listed: Option<&ClusterMember>, candidate: &str) 
     match listed {
         None => {
             let measured = format!("Patroni does not list {candidate}");
-            Some(transient_objection("unlisted", measured, "Patroni promotes only members of its cluster"))
+            Some(Rule::Manager.transient(measured).limit("Patroni promotes only members of its cluster"))
         }
         Some(listed) if listed.is_nofailover() => {
             let measured = format!("{candidate} has the tag nofailover, or failover_priority 0");
-            Some(
-                permanent_objection("nofailover", measured, "Patroni never promotes such a member")
-                    .hint("remove the tag"),
-            )
+            Some(Rule::Manager.permanent(measured).limit("Patroni never promotes such a member").hint("remove the tag"))
         }
         Some(_) => None,
     }
@@ -123,8 +113,7 @@ pub(super) fn check_replay_active(topology: &Topology, pod: &PodName) -> Option<
     topology.member(pod).is_some_and(|member| member.replay_paused).then(|| {
         let measured = format!("WAL replay is paused on {pod}");
         let rule = "the candidate must replay all WAL first";
-        permanent_objection("replayPaused", measured, rule)
-            .hint(format!("run `SELECT pg_wal_replay_resume()` on {pod}"))
+        Rule::Replicating.permanent(measured).limit(rule).hint(format!("run `SELECT pg_wal_replay_resume()` on {pod}"))
     })
 }
 
@@ -138,9 +127,9 @@ fn check_sync_standby(switchover: &Switchover<'_>) -> Vec<Objection> {
         return Vec::new();
     }
     let measured = format!("commits wait for {}, not for {}", names.join(", "), switchover.candidate);
-    vec![permanent_objection(
-        "notSync",
-        measured,
-        "in synchronous mode, Patroni promotes only the standby that commits wait for",
-    )]
+    vec![
+        Rule::Manager
+            .permanent(measured)
+            .limit("in synchronous mode, Patroni promotes only the standby that commits wait for"),
+    ]
 }

@@ -15,8 +15,8 @@ use crate::engine::answer::one_line;
 use crate::engine::patroni::rest::{ApiState, ClusterMember, ClusterView};
 use crate::engine::postgres::{Failover, describe_data_loss};
 use crate::engine::{DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, PromotionRequest, Redirect};
+use crate::model::{Objection, Rule};
 use crate::phrase::bytes;
-use crate::plan::{Objection, ObjectionKind};
 
 /// The members without the failed leader, as Patroni reports them.
 pub(super) struct PatroniFailover<'a> {
@@ -63,7 +63,7 @@ impl<'a> PatroniFailover<'a> {
         let cluster = candidate_state.and_then(|api_state| api_state.cluster.clone()).ok_or_else(|| {
             let measured = format!("Patroni on {} cannot reach its DCS", request.candidate.pod.name);
             let rule = "the DCS must respond: it stores the leader";
-            Objection::new("dcs", ObjectionKind::Unknown, measured, rule).hint("restore the DCS first")
+            Rule::NotRead.unknown(measured).limit(rule).hint("restore the DCS first")
         })?;
         let candidate = candidate_state.and_then(ApiState::name).unwrap_or(&request.candidate.pod.name).to_owned();
         Ok(Self { request, failed_primary: failed, cluster, api_states, candidate })
@@ -95,7 +95,7 @@ impl<'a> PatroniFailover<'a> {
         } else {
             "wait until it has expired: Patroni then promotes another member itself, if it finds a suitable one"
         };
-        Some(Objection::new("leader", ObjectionKind::Transient, measured, rule).hint(hint))
+        Some(Rule::PrimaryKept.transient(measured).limit(rule).hint(hint))
     }
 
     /// Returns the lag that Patroni last recorded: a lower bound, because it records the leader's position periodically.

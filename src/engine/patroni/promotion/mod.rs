@@ -21,9 +21,7 @@ mod tests;
 
 use super::rest::{ApiState, ClusterMember, ClusterView};
 use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect, postgres};
-use crate::model::Topology;
-use crate::plan::{Objection, ObjectionKind};
-
+use crate::model::{Objection, Rule, Topology};
 pub(super) use check::judge;
 
 /// The members of a switchover, with their names in Patroni.
@@ -59,7 +57,7 @@ fn read_api_state(answers: &ProbeAnswers<'_>, member: &MemberServer) -> Result<A
     let api_state = pod.map_or_else(|| Err("pod not found".to_owned()), |pod| ApiState::read(answers.outputs, pod));
     api_state.map_err(|why| {
         let measured = format!("Patroni on {} does not respond: {why}", member.pod.name);
-        Objection::new("unresponsive", ObjectionKind::Unknown, measured, "every member must respond")
+        Rule::Unresponsive.unknown(measured)
     })
 }
 
@@ -71,7 +69,7 @@ impl<'a> Switchover<'a> {
         let api_states = members.map(read).collect::<Result<Vec<_>, Objection>>()?;
         let cluster = api_states.first().and_then(|(_, api_state)| api_state.cluster.clone()).ok_or_else(|| {
             let measured = format!("Patroni on {} lists no members: its DCS does not respond", from.pod.name);
-            Objection::new("dcs", ObjectionKind::Unknown, measured, "the DCS must respond: it stores the leader")
+            Rule::NotRead.unknown(measured).limit("the DCS must respond: it stores the leader")
         })?;
         let name = |at: usize| {
             let (member, api_state) = api_states.get(at)?;

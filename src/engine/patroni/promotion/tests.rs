@@ -6,8 +6,8 @@ use crate::engine::tests::{pod, probe_stdout, recorded};
 use crate::engine::{
     FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect, SwitchoverPath,
 };
-use crate::model::{Answer, Known, Pod, ProbeOutput, Workload};
-use crate::plan::{Effect, EngineCheck, ObjectRef, Undo, Verdict};
+use crate::model::{Answer, Known, Pod, ProbeOutput, Verdict, Workload};
+use crate::plan::{Effect, EngineCheck, ObjectRef, Undo};
 
 const NAMES: [&str; 3] = ["pg-0", "pg-1", "pg-2"];
 
@@ -74,7 +74,7 @@ fn promotion(scene: &str, change: (&str, &str), to: &str) -> Promotion {
 const UNCHANGED: (&str, &str) = ("pg-0", "pg-0");
 
 fn objections(promotion: &Promotion) -> Vec<(&str, &str)> {
-    promotion.objections.iter().map(|one| (one.code, one.measured.as_str())).collect()
+    promotion.objections.iter().map(|one| (one.rule.code(), one.measured.as_str())).collect()
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn a_switchover_is_tested_and_requested_once_and_patroni_redirects_clients() {
 fn an_asynchronous_standby_is_refused_in_synchronous_mode() {
     assert_eq!(objections(&promotion("sync", UNCHANGED, "pg-2")), []);
     let refused = promotion("sync", UNCHANGED, "pg-1");
-    assert_eq!(objections(&refused), [("notSync", "commits wait for pg-2, not for pg-1")]);
+    assert_eq!(objections(&refused), [("manager", "commits wait for pg-2, not for pg-1")]);
     assert_eq!(refused.promote.len(), 0);
 }
 
@@ -110,7 +110,7 @@ fn an_asynchronous_standby_is_refused_in_synchronous_mode() {
 fn a_switchover_is_refused_for_reasons_that_patroni_checks_late_or_not_at_all() {
     fn codes(change: (&str, &str)) -> Vec<(&'static str, String)> {
         let promotion = promotion("quorum", change, "pg-1");
-        promotion.objections.into_iter().map(|one| (one.code, one.measured)).collect()
+        promotion.objections.into_iter().map(|one| (one.rule.code(), one.measured)).collect()
     }
     let one = |code, measured: &str| vec![(code, measured.to_owned())];
     let plan = r#""scope": "demo", "scheduled_switchover": {"at": "2030-01-01T00:00:00+00:00", "from": "pg-0", "to": "pg-2"}}"#;
@@ -126,7 +126,7 @@ fn a_switchover_is_refused_for_reasons_that_patroni_checks_late_or_not_at_all() 
     assert_eq!(tagged(r#"{"nofailover": false, "failover_priority": 0}"#), []);
     let stopped =
         (r#""name": "pg-2", "role": "quorum_standby", "state": "streaming""#, r#""name": "pg-2", "state": "stopped""#);
-    assert_eq!(codes(stopped), one("notRunning", "pg-2 is stopped"));
+    assert_eq!(codes(stopped), one("notReady", "pg-2 is stopped"));
     let archive = (r#""role": "quorum_standby", "state": "streaming""#, r#""state": "in archive recovery""#);
     assert_eq!(codes(archive).len(), 2);
     let no_leader = (r#""role": "leader""#, r#""role": "replica""#);
@@ -142,7 +142,7 @@ fn a_switchover_is_refused_without_a_response_and_under_crunchy_pgo() {
     let mut workload = Workload::default();
     workload.meta.labels.insert("postgres-operator.crunchydata.com/cluster".to_owned(), "hippo".to_owned());
     let refused = promotion_for_workload(&workload, &outputs("quorum", UNCHANGED), "pg-1");
-    assert_eq!(refused.objections[0].code, "owner");
+    assert_eq!(refused.objections[0].rule.code(), "owner");
     assert!(refused.objections[0].hint.as_ref().is_some_and(|hint| hint.contains("patronictl switchover")));
 }
 

@@ -3,7 +3,8 @@
 use super::server_state;
 use crate::engine::ProbeAnswers;
 use crate::engine::postgres::server::Server;
-use crate::plan::{Check, EngineCheck, Verdict};
+use crate::model::Verdict;
+use crate::plan::{Check, EngineCheck};
 
 /// Builds a check of this engine.
 pub(super) fn check(code: &str, params: &[(&str, &str)], description: String) -> Check {

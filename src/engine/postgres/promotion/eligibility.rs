@@ -1,11 +1,9 @@
 //! Objections to promoting a standby, and notes for the plan.
 
 use super::{Switchover, names};
-use crate::engine::OTHER_MANAGER;
 use crate::engine::postgres::server::Server;
-use crate::model::{Known, Workload};
+use crate::model::{Known, Objection, Rule, Workload};
 use crate::phrase::bytes;
-use crate::plan::{Objection, ObjectionKind};
 
 /// Maximum number of unarchived WAL files: a clean shutdown archives all of them first.
 const MAX_UNARCHIVED_FILES: u64 = 16;
@@ -42,14 +40,6 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     checks.iter().flat_map(|check| check(switchover)).collect()
 }
 
-pub(super) fn permanent_objection(
-    code: &'static str,
-    measured: impl Into<String>,
-    rule: impl Into<String>,
-) -> Objection {
-    Objection::new(code, ObjectionKind::Permanent, measured, rule)
-}
-
 fn check_version(switchover: &Switchover<'_>) -> Vec<Objection> {
     check_major_version(&switchover.primary, switchover.siblings.len()).into_iter().collect()
 }
@@ -58,11 +48,9 @@ fn check_version(switchover: &Switchover<'_>) -> Vec<Objection> {
 pub(super) fn check_major_version(server: &Server, other_standbys: usize) -> Option<Objection> {
     let minimum = if other_standbys == 0 { 12 } else { 13 };
     let major = server.major().filter(|major| *major < minimum)?;
-    Some(permanent_objection(
-        "version",
-        format!("PostgreSQL {major}"),
-        "12 or later; 13 or later with several standbys",
-    ))
+    Some(
+        Rule::Settings.permanent(format!("PostgreSQL {major}")).limit("12 or later; 13 or later with several standbys"),
+    )
 }
 
 /// The new primary does not keep old WAL for the other standbys.
@@ -72,7 +60,7 @@ fn check_sibling_lag(switchover: &Switchover<'_>) -> Vec<Objection> {
         let lag = switchover.primary.wal_end()?.0.checked_sub(server.wal_end()?.0).filter(|lag| *lag > limit)?;
         let measured = format!("{} has not received {} of WAL", member.pod.name, bytes(lag));
         let rule = format!("at most {} (--max-lag): the new primary may not have older WAL", bytes(limit));
-        Some(Objection::new("standbyLag", ObjectionKind::Transient, measured, rule).hint("wait, or raise --max-lag"))
+        Some(Rule::Lag.transient(measured).limit(rule).hint("wait, or raise --max-lag"))
     });
     too_far.collect()
 }
@@ -86,29 +74,24 @@ fn check_system_id_and_timeline(switchover: &Switchover<'_>) -> Vec<Objection> {
         (Some(candidate_value), Some(other)) if candidate_value == other => {}
         (Some(_), Some(_)) => {
             let measured = format!("system identifier of {name} differs from the primary's");
-            objections.push(permanent_objection(
-                "systemIdentifier",
-                measured,
-                "the candidate must be a copy of the primary",
-            ));
+            objections.push(Rule::Clusters.permanent(measured).limit("the candidate must be a copy of the primary"));
         }
-        (_, _) => objections.push(Objection::new(
-            "systemIdentifier",
-            ObjectionKind::Unknown,
-            format!("system identifier of {name} or of the primary is unknown (`pg_control_system()`)"),
-            "unknown counts as unsafe",
-        )),
+        (_, _) => objections.push(
+            Rule::Clusters
+                .unknown(format!("system identifier of {name} or of the primary is unknown (`pg_control_system()`)"))
+                .limit("unknown counts as unsafe"),
+        ),
     }
     let timelines = (switchover.candidate.timeline(), switchover.primary.timeline());
     if timelines.0 != timelines.1 || timelines.0.is_none() {
         let describe = |timeline: Option<u32>| {
             timeline.map_or_else(|| "an unknown timeline".to_owned(), |timeline| format!("timeline {timeline}"))
         };
-        objections.push(permanent_objection(
-            "timeline",
-            format!("{name} is on {}, the primary on {}", describe(timelines.0), describe(timelines.1)),
-            "the candidate must be on the primary's timeline",
-        ));
+        objections.push(
+            Rule::History
+                .permanent(format!("{name} is on {}, the primary on {}", describe(timelines.0), describe(timelines.1)))
+                .limit("the candidate must be on the primary's timeline"),
+        );
     }
     objections
 }
@@ -120,12 +103,11 @@ fn check_streaming(switchover: &Switchover<'_>) -> Vec<Objection> {
     let status = switchover.candidate.wal_receiver.as_ref().and_then(|receiver| receiver.status.as_deref());
     if status != Some("streaming") {
         let state = status.unwrap_or("no WAL receiver");
-        objections.push(Objection::new(
-            "notStreaming",
-            ObjectionKind::Transient,
-            format!("{name} is not streaming ({state})"),
-            "only a streaming standby receives all WAL when the primary shuts down",
-        ));
+        objections.push(
+            Rule::Replicating
+                .transient(format!("{name} is not streaming ({state})"))
+                .limit("only a streaming standby receives all WAL when the primary shuts down"),
+        );
     }
     let upstream = switchover
         .candidate
@@ -136,7 +118,7 @@ fn check_streaming(switchover: &Switchover<'_>) -> Vec<Objection> {
         switchover.siblings.iter().find(|(member, _)| Some(member.pod.name.as_str()) == upstream)
     {
         let measured = format!("{name} streams from {}, which is a standby", standby.pod.name);
-        let objection = permanent_objection("chained", measured, "the candidate must stream from the primary");
+        let objection = Rule::Replicating.permanent(measured).limit("the candidate must stream from the primary");
         objections.push(objection.hint(switchover.from.repair_hint()));
     }
     objections
@@ -147,28 +129,25 @@ pub(super) fn check_replay_active(name: &str, candidate: &Server) -> Vec<Objecti
     let mut objections = Vec::new();
     if candidate.replay_paused != Some(false) {
         objections.push(
-            permanent_objection(
-                "replayPaused",
-                format!("WAL replay is paused on {name}"),
-                "the candidate must replay all WAL first",
-            )
-            .hint(format!("run `SELECT pg_wal_replay_resume()` on {name}")),
+            Rule::Replicating
+                .permanent(format!("WAL replay is paused on {name}"))
+                .limit("the candidate must replay all WAL first")
+                .hint(format!("run `SELECT pg_wal_replay_resume()` on {name}")),
         );
     }
     let delay = candidate.settings.recovery_min_apply_delay.as_deref().and_then(|delay| delay.parse::<i64>().ok());
     match delay {
         Some(0) => {}
-        Some(delay) => objections.push(permanent_objection(
-            "replayDelayed",
-            format!("{name} delays WAL replay by {delay} ms (recovery_min_apply_delay)"),
-            "the candidate must replay WAL without delay",
-        )),
-        None => objections.push(Objection::new(
-            "replayDelayed",
-            ObjectionKind::Unknown,
-            format!("recovery_min_apply_delay of {name} is unknown"),
-            "unknown counts as unsafe",
-        )),
+        Some(delay) => objections.push(
+            Rule::Replicating
+                .permanent(format!("{name} delays WAL replay by {delay} ms (recovery_min_apply_delay)"))
+                .limit("the candidate must replay WAL without delay"),
+        ),
+        None => objections.push(
+            Rule::Replicating
+                .unknown(format!("recovery_min_apply_delay of {name} is unknown"))
+                .limit("unknown counts as unsafe"),
+        ),
     }
     objections
 }
@@ -182,53 +161,46 @@ fn check_settings(switchover: &Switchover<'_>) -> Vec<Objection> {
     let all: Vec<_> = std::iter::once((&switchover.from.pod.name, &switchover.primary)).chain(others).collect();
     for (setting, read) in STANDBY_MINIMUM_SETTINGS {
         let Some(candidate_value) = number(&switchover.candidate, *read) else {
-            objections.push(Objection::new(
-                "settings",
-                ObjectionKind::Unknown,
-                format!("{setting} of {name} is unknown"),
-                "a standby does not start with a lower value than its primary",
-            ));
+            objections.push(
+                Rule::Settings
+                    .unknown(format!("{setting} of {name} is unknown"))
+                    .limit("a standby does not start with a lower value than its primary"),
+            );
             continue;
         };
         for (other, server) in &all {
             let Some(value) = number(server, *read) else { continue };
             if **other == switchover.from.pod.name && candidate_value < value {
                 objections.push(
-                    permanent_objection(
-                        "settings",
-                        format!("{setting} is {candidate_value} on {name} and {value} on {other}"),
-                        "a lower value than on the old primary would reject clients",
-                    )
-                    .hint(format!("raise {setting} on {name} and restart it")),
+                    Rule::Settings
+                        .permanent(format!("{setting} is {candidate_value} on {name} and {value} on {other}"))
+                        .limit("a lower value than on the old primary would reject clients")
+                        .hint(format!("raise {setting} on {name} and restart it")),
                 );
             } else if value < candidate_value {
                 objections.push(
-                    permanent_objection(
-                        "settings",
-                        format!("{setting} is {value} on {other} and {candidate_value} on {name}"),
-                        "a standby does not start with a lower value than its primary",
-                    )
-                    .hint(format!("raise {setting} on {other} and restart it")),
+                    Rule::Settings
+                        .permanent(format!("{setting} is {value} on {other} and {candidate_value} on {name}"))
+                        .limit("a standby does not start with a lower value than its primary")
+                        .hint(format!("raise {setting} on {other} and restart it")),
                 );
             }
         }
     }
     let settings = &switchover.candidate.settings;
     if settings.wal_level.as_deref() == Some("minimal") {
-        objections.push(permanent_objection(
-            "settings",
-            format!("wal_level is minimal on {name}"),
-            "replication requires wal_level = replica or logical",
-        ));
+        objections.push(
+            Rule::Settings
+                .permanent(format!("wal_level is minimal on {name}"))
+                .limit("replication requires wal_level = replica or logical"),
+        );
     }
     if settings.default_transaction_read_only.as_deref() != Some("off") {
         objections.push(
-            permanent_objection(
-                "settings",
-                format!("default_transaction_read_only is not off on {name}"),
-                "writes there would fail",
-            )
-            .hint(format!("run `ALTER SYSTEM RESET default_transaction_read_only` on {name}, then reload")),
+            Rule::Settings
+                .permanent(format!("default_transaction_read_only is not off on {name}"))
+                .limit("writes there would fail")
+                .hint(format!("run `ALTER SYSTEM RESET default_transaction_read_only` on {name}, then reload")),
         );
     }
     objections
@@ -244,12 +216,10 @@ fn check_connections(switchover: &Switchover<'_>) -> Vec<Objection> {
     let used_senders = switchover.candidate.standbys.len();
     if let Some(senders) = senders.filter(|senders| *senders < used_senders + future_standbys) {
         objections.push(
-            permanent_objection(
-                "walSenders",
-                format!("{name} allows {senders} WAL senders, {used_senders} are in use"),
-                format!("the new primary needs {future_standbys} more"),
-            )
-            .hint(format!("raise max_wal_senders on {name} and restart it")),
+            Rule::Settings
+                .permanent(format!("{name} allows {senders} WAL senders, {used_senders} are in use"))
+                .limit(format!("the new primary needs {future_standbys} more"))
+                .hint(format!("raise max_wal_senders on {name} and restart it")),
         );
     }
     let slots =
@@ -258,28 +228,25 @@ fn check_connections(switchover: &Switchover<'_>) -> Vec<Objection> {
     let used = switchover.candidate.slots.len();
     if let Some(slots) = slots.filter(|slots| *slots < used + required) {
         objections.push(
-            permanent_objection(
-                "slots",
-                format!("{name} allows {slots} replication slots, {used} are in use"),
-                format!("the new primary needs {required} more"),
-            )
-            .hint(format!("raise max_replication_slots on {name} and restart it")),
+            Rule::Settings
+                .permanent(format!("{name} allows {slots} replication slots, {used} are in use"))
+                .limit(format!("the new primary needs {required} more"))
+                .hint(format!("raise max_replication_slots on {name} and restart it")),
         );
     }
     if switchover.host().is_none() {
-        objections.push(permanent_objection(
-            "host",
-            format!("{name} has no DNS name"),
-            "standbys need a stable name to connect to",
-        ));
+        objections.push(
+            Rule::Clients
+                .permanent(format!("{name} has no DNS name"))
+                .limit("standbys need a stable name to connect to"),
+        );
     }
     if switchover.primary.is_backed_up() {
-        objections.push(Objection::new(
-            "backup",
-            ObjectionKind::Transient,
-            format!("a base backup of {} is running", switchover.from.pod.name),
-            "the switchover would abort it",
-        ));
+        objections.push(
+            Rule::Backup
+                .transient(format!("a base backup of {} is running", switchover.from.pod.name))
+                .limit("the switchover would abort it"),
+        );
     }
     objections
 }
@@ -292,12 +259,10 @@ fn check_sync_standbys(switchover: &Switchover<'_>) -> Vec<Objection> {
         return Vec::new();
     }
     vec![
-        permanent_objection(
-            "syncStandby",
-            format!("synchronous_standby_names = '{setting}' matches {matching} of the future standbys"),
-            format!("commits would hang (synchronous standbys required: {required})"),
-        )
-        .hint("change synchronous_standby_names first"),
+        Rule::MinReplicas
+            .permanent(format!("synchronous_standby_names = '{setting}' matches {matching} of the future standbys"))
+            .limit(format!("commits would hang (synchronous standbys required: {required})"))
+            .hint("change synchronous_standby_names first"),
     ]
 }
 
@@ -313,12 +278,9 @@ fn check_logical_slots(switchover: &Switchover<'_>) -> Vec<Objection> {
         return Vec::new();
     }
     vec![
-        permanent_objection(
-            "logicalSlots",
-            format!("{} has logical slots: {}", switchover.from.pod.name, logical.join(", ")),
-            "logical slots do not move to the new primary: subscribers would miss changes",
-        )
-        .allow("logical-slots"),
+        Rule::Subscribers
+            .permanent(format!("{} has logical slots: {}", switchover.from.pod.name, logical.join(", ")))
+            .limit("logical slots do not move to the new primary: subscribers would miss changes"),
     ]
 }
 
@@ -335,14 +297,12 @@ fn check_archiver(switchover: &Switchover<'_>) -> Vec<Objection> {
         None => format!("{} cannot archive its WAL", switchover.from.pod.name),
     };
     vec![
-        Objection::new(
-            "archive",
-            ObjectionKind::Transient,
-            measured,
-            format!("at most {MAX_UNARCHIVED_FILES} files and no failures: a clean shutdown archives all WAL first"),
-        )
-        .hint("repair archive_command first")
-        .allow("archive"),
+        Rule::Archive
+            .transient(measured)
+            .limit(format!(
+                "at most {MAX_UNARCHIVED_FILES} files and no failures: a clean shutdown archives all WAL first"
+            ))
+            .hint("repair archive_command first"),
     ]
 }
 
@@ -355,7 +315,9 @@ pub(super) fn check_no_repmgr(workload: &Workload) -> Vec<Objection> {
     let mut names = workload.template.containers.iter().flat_map(|container| &container.env_names);
     let refuse = |name| {
         let measured = format!("repmgr decides the roles (variable {name})");
-        permanent_objection(OTHER_MANAGER, measured, "a member that it has not promoted would restart as a standby")
+        Rule::OtherManager
+            .permanent(measured)
+            .limit("a member that it has not promoted would restart as a standby")
             .hint("repmgrd promotes a standby when the primary stops; afterwards, check that the proxy has followed")
     };
     names.find(|name| name.starts_with("REPMGR_")).map(refuse).into_iter().collect()

@@ -11,14 +11,13 @@
 
 use serde::Deserialize;
 
-use super::eligibility::{self, permanent_objection};
-use super::{names, server_state, steps};
+use super::{eligibility, names, server_state, steps};
 use crate::engine::postgres::server::{Lsn, Server};
 use crate::engine::script::probe_argv;
 use crate::engine::{DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, PromotionRequest, Rejoin, answer};
-use crate::model::{Known, Pod, PodName, Probe};
+use crate::model::{Known, Objection, Pod, PodName, Probe, Rule, Verdict};
 use crate::phrase::list;
-use crate::plan::{EngineCheck, Objection, ObjectionKind, Timeout, Verdict};
+use crate::plan::{EngineCheck, Timeout};
 
 /// Identifies the output of the data loss measurement.
 const DATA_LOSS_PROBE: &str = "postgres-remains";
@@ -87,7 +86,7 @@ impl<'a> Failover<'a> {
         let read = |member: &MemberServer| {
             server_state(answers, &member.pod.name).map_err(|why| {
                 let measured = format!("{} does not respond: {why}", member.pod.name);
-                Objection::new("unresponsive", ObjectionKind::Unknown, measured, "all remaining members must respond")
+                Rule::Unresponsive.unknown(measured).limit("all remaining members must respond")
             })
         };
         let candidate = read(&request.candidate)?;
@@ -110,7 +109,7 @@ impl<'a> Failover<'a> {
         }
         if self.request.candidate.host.is_none() {
             let measured = format!("{} has no DNS name", self.candidate_name());
-            objections.push(permanent_objection("host", measured, "standbys need a stable name to connect to"));
+            objections.push(Rule::Clients.permanent(measured).limit("standbys need a stable name to connect to"));
         }
         objections
     }
@@ -120,26 +119,17 @@ impl<'a> Failover<'a> {
         let name = self.candidate_name();
         let (Some(lsn), Some(timeline)) = (self.candidate.wal_end(), self.candidate.timeline()) else {
             let measured = format!("WAL position of {name} is unknown");
-            return vec![Objection::new("position", ObjectionKind::Unknown, measured, "unknown counts as unsafe")];
+            return vec![Rule::NotRead.unknown(measured)];
         };
         let others = self.siblings.iter().filter_map(|(member, server)| {
             let other = &member.pod.name;
             match (server.timeline(), server.wal_end()) {
                 (Some(other_timeline), Some(other_lsn)) if (other_timeline, other_lsn) <= (timeline, lsn) => None,
                 (Some(other_timeline), Some(other_lsn)) => Some(
-                    permanent_objection(
-                        "behind",
-                        format!("{name} has WAL up to {lsn}, {other} up to {other_lsn} (timelines {timeline}, {other_timeline})"),
-                        "promote the standby with the most WAL: this minimizes data loss and lets the others replicate from it",
-                    )
+                    Rule::Lag.permanent(format!("{name} has WAL up to {lsn}, {other} up to {other_lsn} (timelines {timeline}, {other_timeline})")).limit("promote the standby with the most WAL: this minimizes data loss and lets the others replicate from it")
                     .hint(format!("--to {other}")),
                 ),
-                (_, _) => Some(Objection::new(
-                    "position",
-                    ObjectionKind::Unknown,
-                    format!("WAL position of {other} is unknown"),
-                    "unknown counts as unsafe",
-                )),
+                (_, _) => Some(Rule::NotRead.unknown(format!("WAL position of {other} is unknown"))),
             }
         });
         others.collect()
@@ -160,19 +150,20 @@ impl<'a> Failover<'a> {
         let too_low = eligibility::STANDBY_MINIMUM_SETTINGS.iter().filter_map(|(setting, read)| {
             let (candidate_value, value) = (number(&self.candidate, *read)?, number(server, *read)?);
             (value < candidate_value).then(|| {
-                permanent_objection(
-                    "settings",
-                    format!("{setting} is {value} on {other} and {candidate_value} on {}", self.candidate_name()),
-                    "a standby does not start with a lower value than its primary",
-                )
-                .hint(format!("--to {other}"))
+                Rule::Settings
+                    .permanent(format!(
+                        "{setting} is {value} on {other} and {candidate_value} on {}",
+                        self.candidate_name()
+                    ))
+                    .limit("a standby does not start with a lower value than its primary")
+                    .hint(format!("--to {other}"))
             })
         });
         let ids = (&server.system_identifier, &self.candidate.system_identifier);
         let same = matches!(ids, (Some(candidate_value), Some(other)) if candidate_value == other);
         let differs = (!same).then(|| {
             let measured = format!("system identifiers of {other} and {} do not match", self.candidate_name());
-            permanent_objection("systemIdentifier", measured, "all members must be copies of the same primary")
+            Rule::Clusters.permanent(measured).limit("all members must be copies of the same primary")
         });
         let has_diverged = server.timeline() < self.candidate.timeline() && server.wal_end() > self.candidate.wal_end();
         let diverged = has_diverged.then(|| FailedPrimary::diverged_replica(other, "has WAL of an older timeline"));

@@ -20,8 +20,7 @@ pub(super) use self::steps::{create_slots, replicate_from, streams_from};
 use super::Server;
 use crate::engine::promotion::MemberAnswers;
 use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath};
-use crate::model::{Known, Pod, Probe, ProbeOutput};
-use crate::plan::Objection;
+use crate::model::{Known, Objection, Pod, Probe, ProbeOutput};
 
 #[cfg(test)]
 mod tests;

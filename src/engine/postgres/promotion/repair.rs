@@ -1,11 +1,12 @@
 //! Repairs streaming replication, so that all members stream from the given primary.
 
 use super::check::{check, is_streaming_from};
-use super::eligibility::{check_no_repmgr, check_replay_active, permanent_objection};
+use super::eligibility::{check_no_repmgr, check_replay_active};
 use super::{failover, server_state, steps};
 use crate::engine::postgres::server::Server;
 use crate::engine::{MemberServer, ProbeAnswers, Promotion, RepairRequest};
-use crate::plan::{EngineCheck, Verdict};
+use crate::model::{Objection, Rule, Verdict};
+use crate::plan::EngineCheck;
 
 /// Returns the steps that are missing; `None` if a member does not respond.
 pub(in crate::engine::postgres) fn repair(
@@ -28,10 +29,8 @@ pub(in crate::engine::postgres) fn repair(
             all.filter_map(|(member, server)| request.check_upstream(answers, member, server.primary_host.as_deref()));
         repair.objections.extend(upstreams.chain(check_replay_active(name, &primary)));
         repair.objections.extend(check_no_repmgr(request.workload));
-        if let Verdict::NotYet { why, .. } | Verdict::Unknown { why } | Verdict::Broken { why } =
-            compare_wal(name, &primary, answers)
-        {
-            repair.objections.push(permanent_objection("behind", why, "the member with the most WAL must be promoted"));
+        if let Verdict::Fails(Objection { measured: why, .. }) = compare_wal(name, &primary, answers) {
+            repair.objections.push(Rule::Lag.permanent(why).limit("the member with the most WAL must be promoted"));
         }
         let most_wal =
             check("most-wal", &[("pod", name)], format!("all members are standbys, and none has more WAL than {name}"));

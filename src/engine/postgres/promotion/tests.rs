@@ -8,8 +8,8 @@ use crate::engine::tests::{pod, probe_stdout, recorded};
 use crate::engine::{
     FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath,
 };
-use crate::model::{ContainerSpec, Known, Pod, ProbeOutput, Workload};
-use crate::plan::{Check, Effect, EngineCheck, ObjectRef, Undo, Verdict};
+use crate::model::{Allow, ContainerSpec, Known, ObjectionKind, Pod, ProbeOutput, Rule, Verdict, Workload};
+use crate::plan::{Check, Effect, EngineCheck, ObjectRef, Undo};
 
 /// The state of the three servers, to be modified, and the output of `measure-data-loss.sh`.
 struct Scene([Value; 3], Option<String>);
@@ -104,7 +104,11 @@ impl Scene {
     }
 
     fn objection_codes(&self) -> Vec<&'static str> {
-        self.promotion(SwitchoverPath::Auto, "postgres:17").objections.iter().map(|objection| objection.code).collect()
+        self.promotion(SwitchoverPath::Auto, "postgres:17")
+            .objections
+            .iter()
+            .map(|objection| objection.rule.code())
+            .collect()
     }
 
     fn judge(&self, code: &str, params: &[(&str, &str)]) -> Verdict {
@@ -179,20 +183,20 @@ fn the_fast_path_is_not_used_on_untested_versions() {
 #[test]
 fn candidates_that_are_unfit_as_primary_are_refused() {
     let cases = [
-        ("replayPaused", 1, "/replay_paused", json!(true)),
-        ("replayPaused", 1, "/replay_paused", json!(null)),
-        ("replayDelayed", 1, "/settings/recovery_min_apply_delay", json!("60000")),
-        ("notStreaming", 1, "/wal_receiver", json!(null)),
-        ("systemIdentifier", 1, "/system_identifier", json!("1")),
-        ("systemIdentifier", 1, "/system_identifier", json!(null)),
+        ("replicating", 1, "/replay_paused", json!(true)),
+        ("replicating", 1, "/replay_paused", json!(null)),
+        ("replicating", 1, "/settings/recovery_min_apply_delay", json!("60000")),
+        ("replicating", 1, "/wal_receiver", json!(null)),
+        ("clusters", 1, "/system_identifier", json!("1")),
+        ("clusters", 1, "/system_identifier", json!(null)),
         ("timeline", 1, "/wal_receiver/received_tli", json!(99)),
         ("settings", 1, "/settings/max_connections", json!("50")),
         ("settings", 1, "/settings/max_connections", json!("150")),
         ("settings", 2, "/settings/max_worker_processes", json!("4")),
         ("settings", 1, "/settings/default_transaction_read_only", json!("on")),
-        ("walSenders", 1, "/settings/max_wal_senders", json!("1")),
+        ("settings", 1, "/settings/max_wal_senders", json!("1")),
         ("slots", 1, "/settings/max_replication_slots", json!("1")),
-        ("logicalSlots", 0, "/slots/0/slot_type", json!("logical")),
+        ("subscribers", 0, "/slots/0/slot_type", json!("logical")),
         ("backup", 0, "/standbys/1/state", json!("backup")),
         ("version", 0, "/settings/server_version_num", json!("110009")),
     ];
@@ -214,10 +218,10 @@ fn an_archiving_backlog_is_refused_unless_overridden() {
         (2, 1, 3),
         "the steps are planned in any case"
     );
-    let archive = promotion.objections.iter().find(|objection| objection.code == "archive").expect("an objection");
+    let archive = promotion.objections.iter().find(|objection| objection.rule == Rule::Archive).expect("an objection");
     assert_eq!(
-        (archive.measured.as_str(), archive.allow),
-        ("46 WAL files are waiting to be archived on db-0", Some("archive"))
+        (archive.measured.as_str(), archive.rule.allow()),
+        ("46 WAL files are waiting to be archived on db-0", Some(Allow::Downtime))
     );
 }
 
@@ -248,7 +252,7 @@ fn the_old_primary_is_fenced_once_the_candidate_has_all_of_its_wal() {
     let stopping = Scene::new().with(0, "/started", json!(1)).judge("restarted-as-standby", &params);
     assert_eq!(stopping, Verdict::not_yet("db-0 is stopping"));
     let writable = Scene::new().judge("restarted-as-standby", &params);
-    assert!(matches!(writable, Verdict::Broken { .. }), "{writable:?}");
+    assert!(writable.is(ObjectionKind::Permanent), "{writable:?}");
     let judge_restart = |end: &str, old: &str, new: &str| {
         Scene::new()
             .with(0, "/in_recovery", json!(true))
@@ -260,7 +264,7 @@ fn the_old_primary_is_fenced_once_the_candidate_has_all_of_its_wal() {
     };
     assert_eq!(judge_restart("0/4027C38", "0/4027CB0", "0/4027CB0"), Verdict::Holds);
     for (end, old, new) in [("0/4027C38", "0/4027CB0", "0/4027C38"), ("0/4027C38", "0/4027CB0", "0/4027CA8")] {
-        assert!(matches!(judge_restart(end, old, new), Verdict::NotYet { .. }), "{new} is not all of {old}");
+        assert!(judge_restart(end, old, new).is(ObjectionKind::Transient), "{new} is not all of {old}");
     }
 }
 
@@ -271,10 +275,10 @@ fn a_switchover_ends_with_one_primary_that_all_others_stream_from() {
     assert_eq!(two, Verdict::broken("db-2 accepts writes: there are two primaries"));
     let disconnected =
         Scene::new().with(2, "/wal_receiver", json!(null)).judge("all-streaming", &[("primary", "db-0")]);
-    assert!(matches!(disconnected, Verdict::NotYet { .. }), "{disconnected:?}");
+    assert!(disconnected.is(ObjectionKind::Transient), "{disconnected:?}");
     assert!(matches!(Scene::new().judge("ready-to-stop", &[("pod", "db-0"), ("candidate", "db-1")]), Verdict::Holds));
     let gone = Scene::new().with(0, "/in_recovery", json!(true));
-    assert!(matches!(gone.judge("ready-to-stop", &[("pod", "db-0"), ("candidate", "db-1")]), Verdict::Broken { .. }));
+    assert!(gone.judge("ready-to-stop", &[("pod", "db-0"), ("candidate", "db-1")]).is(ObjectionKind::Permanent));
 }
 
 #[test]
@@ -336,13 +340,13 @@ fn the_data_loss_of_a_failover_is_shown_in_bytes_and_transactions() {
 #[test]
 fn a_failover_needs_the_standby_with_the_most_wal_and_a_stopped_primary() {
     let codes = |scene: Scene, node_ready| -> Vec<_> {
-        scene.failover(LOSS_OUTPUT, node_ready).objections.iter().map(|objection| objection.code).collect()
+        scene.failover(LOSS_OUTPUT, node_ready).objections.iter().map(|objection| objection.rule.code()).collect()
     };
     assert_eq!(codes(without_primary().with(2, "/replay_lsn", json!("0/5000108")), true), ["behind"]);
     assert_eq!(codes(without_primary().with(2, "/recovery_timeline", json!(9)), true), ["behind"]);
-    assert_eq!(codes(without_primary().with(1, "/replay_paused", json!(true)), true), ["replayPaused"]);
+    assert_eq!(codes(without_primary().with(1, "/replay_paused", json!(true)), true), ["replicating"]);
     assert_eq!(codes(without_primary().with(2, "/settings/max_connections", json!("50")), true), ["settings"]);
-    assert_eq!(codes(without_primary().with(2, "/system_identifier", json!("1")), true), ["systemIdentifier"]);
+    assert_eq!(codes(without_primary().with(2, "/system_identifier", json!("1")), true), ["clusters"]);
     let receiving = || {
         let receiver = Scene::new().0[2]["wal_receiver"].clone();
         let timeline = receiver["received_tli"].clone();
@@ -350,7 +354,7 @@ fn a_failover_needs_the_standby_with_the_most_wal_and_a_stopped_primary() {
     };
     assert_eq!(codes(receiving(), false), ["alive"], "a node that is down cannot confirm that it has stopped");
     assert_eq!(codes(receiving(), true), ["alive"]);
-    let can_override = |node_ready| receiving().failover("", node_ready).objections[0].allow.is_some();
+    let can_override = |node_ready| receiving().failover("", node_ready).objections[0].can_be_overridden();
     assert!(can_override(true) && !can_override(false), "only a kubelet that runs can stop it");
     assert_eq!(codes(without_primary().with(1, "/settings/server_version_num", json!("120022")), true), ["version"]);
 }
@@ -364,10 +368,10 @@ fn a_failover_waits_until_no_standby_streams_and_all_wal_is_replayed() {
     };
     assert_eq!(gone(without_primary()), Verdict::Holds);
     let receiver = Scene::new().0[2]["wal_receiver"].clone();
-    assert!(matches!(gone(without_primary().with(2, "/wal_receiver", receiver)), Verdict::NotYet { .. }));
-    assert!(matches!(gone(without_primary().with(1, "/replay_lsn", json!("0/50000F8"))), Verdict::NotYet { .. }));
-    assert!(matches!(gone(without_primary().with(2, "/replay_lsn", json!("0/5000200"))), Verdict::Broken { .. }));
-    assert!(matches!(gone(without_primary().with(1, "/in_recovery", json!(false))), Verdict::Broken { .. }));
+    assert!(gone(without_primary().with(2, "/wal_receiver", receiver)).is(ObjectionKind::Transient));
+    assert!(gone(without_primary().with(1, "/replay_lsn", json!("0/50000F8"))).is(ObjectionKind::Transient));
+    assert!(gone(without_primary().with(2, "/replay_lsn", json!("0/5000200"))).is(ObjectionKind::Permanent));
+    assert!(gone(without_primary().with(1, "/in_recovery", json!(false))).is(ObjectionKind::Permanent));
 }
 
 #[test]

@@ -2,9 +2,8 @@
 
 use crate::engine::script::probe_argv;
 use crate::engine::{MemberServer, ProbeAnswers, answer};
-use crate::model::Probe;
+use crate::model::{Objection, ObjectionKind, Probe, Rule};
 use crate::phrase::few;
-use crate::plan::{Objection, ObjectionKind};
 
 const PROBE_ID: &str = "postgres-unlogged";
 
@@ -34,6 +33,6 @@ pub(in crate::engine) fn check_unlogged_tables(answers: &ProbeAnswers<'_>) -> Op
         }
         Err(why) => (ObjectionKind::Unknown, format!("the unlogged tables of {primary} are unknown ({why})")),
     };
-    let objection = Objection::new("unlogged", kind, measured, "a switchover empties all unlogged tables");
-    Some(objection.hint("keep their data with `ALTER TABLE ... SET LOGGED`").allow("unlogged"))
+    let objection = Rule::Unlogged.objection(kind, measured).limit("a switchover empties all unlogged tables");
+    Some(objection.hint("keep their data with `ALTER TABLE ... SET LOGGED`"))
 }

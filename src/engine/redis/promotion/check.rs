@@ -5,8 +5,8 @@ use crate::engine::redis::sentinel::MonitoredMaster;
 use crate::engine::redis::server::Server;
 use crate::engine::redis::topology::{ProbedPod, is_cluster};
 use crate::engine::{MemberServer, ProbeAnswers};
-use crate::model::Known;
-use crate::plan::{Check, EngineCheck, Verdict};
+use crate::model::{Known, Verdict};
+use crate::plan::{Check, EngineCheck};
 
 /// Builds the check that a member is the master: the only one, or in a cluster that of its slots.
 pub(super) fn is_master(member: &MemberServer) -> Check {

@@ -2,12 +2,12 @@
 
 use super::Switchover;
 use super::check::{is_master, replicates_from};
-use super::eligibility::{permanent_objection, transient_objection};
 use crate::engine::redis::cluster::{ClusterView, slots};
 use crate::engine::redis::operations;
 use crate::engine::{MemberServer, Promotion, Redirect};
+use crate::model::{Objection, Rule};
 use crate::phrase::few;
-use crate::plan::{AppliedWhen, Objection, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Step, Timeout, Undo, When};
 
 /// Timeout until all nodes report the new master.
 const STEP_TIMEOUT: Timeout = Timeout::seconds(120);
@@ -67,7 +67,7 @@ fn objections(switchover: &Switchover<'_>, view: &ClusterView<'_>) -> Vec<Object
     let down = view.pods_reporting_down();
     if !down.is_empty() {
         let measured = format!("the cluster is down according to {}", few(&down));
-        objections.push(transient_objection("clusterDown", measured, "a majority of masters must elect the new one"));
+        objections.push(Rule::Health.transient(measured).limit("a majority of masters must elect the new one"));
     }
     let failing: Vec<String> = view
         .nodes
@@ -76,32 +76,28 @@ fn objections(switchover: &Switchover<'_>, view: &ClusterView<'_>) -> Vec<Object
         .map(|entry| view.display_name(entry))
         .collect();
     if !failing.is_empty() {
-        objections.push(transient_objection(
-            "nodeFails",
-            format!("{} marked as failing", few(&failing)),
-            "all nodes must be healthy during a switchover",
-        ));
+        objections.push(
+            Rule::MemberDown
+                .transient(format!("{} marked as failing", few(&failing)))
+                .limit("all nodes must be healthy during a switchover"),
+        );
     }
     let moving = view.pods_migrating_slots();
     if !moving.is_empty() {
         let measured = format!("slots are being migrated to or from {}", few(&moving));
-        objections.push(transient_objection("slotsMoving", measured, "slots must not be migrated during a switchover"));
+        objections.push(Rule::DataMoving.transient(measured).limit("slots must not be migrated during a switchover"));
     }
     let name = &switchover.request.candidate.pod.name;
     match &switchover.candidate.upstream {
-        None => objections.push(permanent_objection(
-            "noReplica",
-            format!("{name} is a master"),
-            "only a replica can be promoted",
-        )),
+        None => objections.push(Rule::NoReplica.permanent(format!("{name} is a master"))),
         Some(upstream) if !upstream.is_up || upstream.is_syncing => {
             let state =
                 if upstream.is_syncing { "is syncing from its master" } else { "is not connected to its master" };
-            objections.push(transient_objection(
-                "notReplicating",
-                format!("{name} {state}"),
-                "the candidate must be connected to its master",
-            ));
+            objections.push(
+                Rule::Replicating
+                    .transient(format!("{name} {state}"))
+                    .limit("the candidate must be connected to its master"),
+            );
         }
         Some(_) => {}
     }

@@ -4,7 +4,6 @@
 //! becomes its replica. So its pod is deleted only after the promotion, and may start again immediately.
 
 use super::check::{pod_replicates_from, replicates_from};
-use super::eligibility::{permanent_objection, transient_objection};
 use super::failover::Failover;
 use crate::engine::redis::cluster::{ClusterNode, ClusterView};
 use crate::engine::redis::operations;
@@ -12,8 +11,9 @@ use crate::engine::redis::server::Server;
 use crate::engine::redis::topology::ProbedPod;
 use crate::engine::voting_group::is_majority;
 use crate::engine::{MemberServer, Promotion, Redirect};
+use crate::model::{Objection, Rule};
 use crate::phrase::few;
-use crate::plan::{Objection, Step, Timeout};
+use crate::plan::{Step, Timeout};
 
 /// Timeout until all nodes report the new master.
 const STEP_TIMEOUT: Timeout = Timeout::seconds(120);
@@ -69,17 +69,17 @@ fn objections(failover: &Failover<'_>, view: &ClusterView<'_>) -> Vec<Objection>
     let (name, from) = (&failover.request.candidate.pod.name, failover.failed_primary.pod.as_str());
     let master = candidate_pod(failover).and_then(|candidate| candidate.node()?.master.as_deref());
     let Some(entry) = master.and_then(|master| view.nodes.get(master)) else {
-        return vec![permanent_objection("noReplica", format!("{name} is a master"), "only a replica can be promoted")];
+        return vec![Rule::NoReplica.permanent(format!("{name} is a master"))];
     };
     // A node without a pod counts as the failed master: its pod may have been deleted or recreated.
     let is_failed_primary = view.probed_pod(entry).is_none_or(|probed| probed.name() == from);
     if !is_failed_primary || entry.failure_reporters.is_empty() {
         let measured = format!("{name} is a replica of {}, which is not failing", view.display_name(entry));
-        return vec![permanent_objection(
-            "otherMaster",
-            measured,
-            format!("a replica can replace only its own master, and the failed one is {from}"),
-        )];
+        return vec![
+            Rule::TwoPrimaries
+                .permanent(measured)
+                .limit(format!("a replica can replace only its own master, and the failed one is {from}")),
+        ];
     }
     let mut objections = failover.check_replica(&failover.request.candidate, &failover.candidate);
     objections.extend(failover.check_most_advanced(shard_siblings(failover)));
@@ -87,7 +87,7 @@ fn objections(failover: &Failover<'_>, view: &ClusterView<'_>) -> Vec<Objection>
     let moving = view.pods_migrating_slots();
     if !moving.is_empty() {
         let measured = format!("slots are being migrated to or from {}", few(&moving));
-        objections.push(transient_objection("slotsMoving", measured, "slots must not be migrated during a failover"));
+        objections.push(Rule::DataMoving.transient(measured).limit("slots must not be migrated during a failover"));
     }
     objections
 }
@@ -99,11 +99,9 @@ fn check_majority(view: &ClusterView<'_>) -> Option<Objection> {
     };
     let (all, voting) = (view.serving_masters().count(), view.serving_masters().filter(can_vote).count());
     (!is_majority(voting, all)).then(|| {
-        permanent_objection(
-            "majority",
-            format!("{voting} of {all} masters can vote"),
-            "a majority of masters must elect the new one",
-        )
-        .hint(TAKEOVER_HINT)
+        Rule::Manager
+            .permanent(format!("{voting} of {all} masters can vote"))
+            .limit("a majority of masters must elect the new one")
+            .hint(TAKEOVER_HINT)
     })
 }

@@ -4,9 +4,8 @@ use super::Switchover;
 use crate::engine::MemberServer;
 use crate::engine::redis::server::{ConnectedReplica, Server};
 use crate::engine::redis::topology::ProbedPod;
-use crate::model::{ContainerName, Known, Workload};
+use crate::model::{ContainerName, Known, Objection, Rule, Workload};
 use crate::phrase::{agree, bytes, count, few};
-use crate::plan::{Objection, ObjectionKind};
 
 /// The `FAILOVER` command exists since 6.2.0. Scripts obey `min-replicas-to-write`, the fence with Sentinel, since 6.2.7.
 const MINIMUM_VERSION: (u32, u32, u32) = (6, 2, 7);
@@ -16,22 +15,6 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     let checks: [fn(&Switchover<'_>) -> Vec<Objection>; 5] =
         [check_version, check_no_failover_running, check_replication, check_candidate_listed, check_replica_count];
     checks.iter().flat_map(|check| check(switchover)).collect()
-}
-
-pub(super) fn permanent_objection(
-    code: &'static str,
-    measured: impl Into<String>,
-    rule: impl Into<String>,
-) -> Objection {
-    Objection::new(code, ObjectionKind::Permanent, measured, rule)
-}
-
-pub(super) fn transient_objection(
-    code: &'static str,
-    measured: impl Into<String>,
-    rule: impl Into<String>,
-) -> Objection {
-    Objection::new(code, ObjectionKind::Transient, measured, rule)
 }
 
 pub(super) fn members<'c>(switchover: &'c Switchover<'_>) -> impl Iterator<Item = (&'c MemberServer, &'c Server)> {
@@ -44,7 +27,7 @@ fn check_version(switchover: &Switchover<'_>) -> Vec<Objection> {
         .filter(|(_, server)| server.version.release().is_none_or(|release| release < MINIMUM_VERSION));
     let rule = "a switchover needs version 6.2.7 or later";
     old.map(|(member, server)| {
-        permanent_objection("version", format!("{} runs {}", member.pod.name, server.version.number), rule)
+        Rule::Settings.permanent(format!("{} runs {}", member.pod.name, server.version.number)).limit(rule)
     })
     .collect()
 }
@@ -54,17 +37,14 @@ fn check_no_failover_running(switchover: &Switchover<'_>) -> Vec<Objection> {
         Some("no-failover") => return Vec::new(),
         Some(state) => format!("{} is already running a failover ({state})", switchover.from.pod.name),
         None => {
-            return vec![unknown(
-                "failover",
-                format!("it is unknown whether {} is running a failover", switchover.from.pod.name),
-            )];
+            return vec![
+                Rule::Manager
+                    .unknown(format!("it is unknown whether {} is running a failover", switchover.from.pod.name))
+                    .limit("unknown counts as unsafe"),
+            ];
         }
     };
-    vec![transient_objection("failover", measured, "only one failover can run at a time")]
-}
-
-fn unknown(code: &'static str, measured: String) -> Objection {
-    Objection::new(code, ObjectionKind::Unknown, measured, "unknown counts as unsafe")
+    vec![Rule::Manager.transient(measured).limit("only one failover can run at a time")]
 }
 
 /// Every replica must be connected to the master and read-only.
@@ -74,34 +54,30 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
     for (member, server) in members(switchover).filter(|(member, _)| member.pod.name != switchover.from.pod.name) {
         let name = &member.pod.name;
         let Some(upstream) = &server.upstream else {
-            objections.push(permanent_objection(
-                "writable",
-                format!("{name} is a master"),
-                "only the master may be writable",
-            ));
+            objections.push(
+                Rule::TwoPrimaries.permanent(format!("{name} is a master")).limit("only the master may be writable"),
+            );
             continue;
         };
         if !upstream.read_only {
             let measured = format!("{name} is writable (replica-read-only no)");
-            objections.push(permanent_objection("writable", measured, "only the master may be writable"));
+            objections.push(Rule::TwoPrimaries.permanent(measured).limit("only the master may be writable"));
         }
         if !upstream.is_up || upstream.is_syncing {
             let state =
                 if upstream.is_syncing { "is syncing from its master" } else { "is not connected to its master" };
-            objections.push(transient_objection(
-                "notReplicating",
-                format!("{name} {state}"),
-                "all replicas must be connected during a switchover",
-            ));
+            objections.push(
+                Rule::Replicating
+                    .transient(format!("{name} {state}"))
+                    .limit("all replicas must be connected during a switchover"),
+            );
         } else if !master.is_some_and(|master| master.is_host(&upstream.host)) {
             let measured = format!("{name} replicates from {}, not from {}", upstream.host, switchover.from.pod.name);
             objections.push(
-                permanent_objection(
-                    "chained",
-                    measured,
-                    "all replicas must replicate from the master before a switchover",
-                )
-                .hint(switchover.from.repair_hint()),
+                Rule::Replicating
+                    .permanent(measured)
+                    .limit("all replicas must replicate from the master before a switchover")
+                    .hint(switchover.from.repair_hint()),
             );
         }
     }
@@ -124,12 +100,12 @@ fn check_candidate_listed(switchover: &Switchover<'_>) -> Vec<Objection> {
     let measured = match listed_candidate(switchover) {
         Some(row) if row.state == "online" && row.offset.is_some() => return Vec::new(),
         Some(row) if row.state == "online" => {
-            return vec![unknown("offset", format!("{from} does not report the replication offset of {to}"))];
+            return vec![Rule::NotRead.unknown(format!("{from} does not report the replication offset of {to}"))];
         }
         Some(row) => format!("{from} lists {to} as {}", row.state),
         None => format!("{from} does not list {to} exactly once, under its own address"),
     };
-    vec![transient_objection("notListed", measured, rule)]
+    vec![Rule::Replicating.transient(measured).limit(rule)]
 }
 
 fn check_replica_count(switchover: &Switchover<'_>) -> Vec<Objection> {
@@ -145,11 +121,15 @@ pub(super) fn check_min_replicas(name: &str, candidate: &Server, followers: usiz
             let measured = format!(
                 "{name} requires {required} replicas for writes (min-replicas-to-write), and would have {available}"
             );
-            vec![permanent_objection("minReplicas", measured, rule)]
+            vec![Rule::MinReplicas.permanent(measured).limit(rule)]
         }
         Known::Value(_) => Vec::new(),
         Known::Unknown(why) => {
-            vec![unknown("minReplicas", format!("min-replicas-to-write of {name} is unknown ({why})"))]
+            vec![
+                Rule::MinReplicas
+                    .unknown(format!("min-replicas-to-write of {name} is unknown ({why})"))
+                    .limit("unknown counts as unsafe"),
+            ]
         }
     }
 }
@@ -184,9 +164,7 @@ pub(super) fn check_durability(name: &str, probed_pods: &[ProbedPod<'_>]) -> Vec
         )
     });
     let refuse = |(measured, rule)| {
-        permanent_objection("durability", measured, rule)
-            .hint(format!("change it on {name} with `CONFIG SET`"))
-            .allow("durability")
+        Rule::Durability.permanent(measured).limit(rule).hint(format!("change it on {name} with `CONFIG SET`"))
     };
     memory.into_iter().chain(persistence).map(refuse).collect()
 }
@@ -203,12 +181,10 @@ pub(super) fn check_role_saved<'m>(
     let without: Vec<&str> = without.map(|(member, _)| member.pod.name.as_str()).collect();
     (!without.is_empty() && !workload.keeps_role()).then(|| {
         let measured = format!("{} {}", few(&without), agree(without.len(), "has no configuration file on a PVC"));
-        permanent_objection(
-            "roleReset",
-            measured,
-            "a new pod must keep the role of its member: with the old roles, writes are lost",
-        )
-        .hint("start the server with a configuration file on its volume")
+        Rule::RoleUndeclared
+            .permanent(measured)
+            .limit("a new pod must keep the role of its member: with the old roles, writes are lost")
+            .hint("start the server with a configuration file on its volume")
     })
 }
 

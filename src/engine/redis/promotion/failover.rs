@@ -13,17 +13,16 @@
 //! in a Redis Cluster a replica replaces the master of its own slots with the votes of a majority of masters (`cluster_failover_force`).
 
 use super::check::{has_data, is_master, is_most_advanced, pod_replicates_from};
-use super::eligibility::{self, permanent_objection, transient_objection};
 use super::failover_command::{
     COMMAND_TIMEOUT, REPLICATION_TIMEOUT, replicate_from, save_role, step, test_config_rewrite, test_connection,
 };
-use super::{cluster_failover_force, sentinel_failover};
+use super::{cluster_failover_force, eligibility, sentinel_failover};
 use crate::engine::redis::operations;
 use crate::engine::redis::server::{Server, Upstream};
 use crate::engine::redis::topology::{ProbedPod, is_cluster};
 use crate::engine::{DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, PromotionRequest, Rejoin};
-use crate::model::{Known, Workload, is_at};
-use crate::plan::{AppliedWhen, Check, Effect, Objection, ObjectionKind, Reversal, Step, Timeout, Undo};
+use crate::model::{Known, Objection, Rule, Workload, is_at};
+use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Timeout, Undo};
 
 /// Timeout for starting a helper pod and writing one line.
 const HELPER_POD_TIMEOUT: Timeout = Timeout::seconds(300);
@@ -60,11 +59,8 @@ pub(super) fn promotion(
     let mut objections = failover.objections();
     if request.candidate.host.is_none() {
         let measured = format!("{} has no DNS name in the governing Service", failover.candidate_name());
-        objections.push(permanent_objection(
-            "noName",
-            measured,
-            "the other members need a stable DNS name to connect to it",
-        ));
+        objections
+            .push(Rule::Clients.permanent(measured).limit("the other members need a stable DNS name to connect to it"));
     }
     match (&request.candidate.host, &failover.candidate.upstream) {
         (Some(host), Some(upstream)) if objections.is_empty() => failover.promotion(host, upstream),
@@ -84,7 +80,7 @@ impl<'a> Failover<'a> {
             let server = found.map_or(Err("no pod"), |one| one.server.as_ref().map_err(String::as_str));
             server.cloned().map_err(|why| {
                 let measured = format!("{} does not respond: {why}", member.pod.name);
-                Objection::new("unresponsive", ObjectionKind::Unknown, measured, "all remaining members must respond")
+                Rule::Unresponsive.unknown(measured).limit("all remaining members must respond")
             })
         };
         let candidate = read(&request.candidate)?;
@@ -123,11 +119,9 @@ impl<'a> Failover<'a> {
             if let Some(host) = upstream.filter(|host| !self.is_failed_primary(host)) {
                 let measured =
                     format!("{} replicates from {host}, not from {}", member.pod.name, self.failed_primary.pod);
-                objections.push(permanent_objection(
-                    "chained",
-                    measured,
-                    "all replicas must replicate from the failed master",
-                ));
+                objections.push(
+                    Rule::Replicating.permanent(measured).limit("all replicas must replicate from the failed master"),
+                );
             }
         }
         objections.extend(self.check_most_advanced(self.siblings.iter().map(|(member, server)| (*member, server))));
@@ -143,22 +137,22 @@ impl<'a> Failover<'a> {
     /// Every replica must be disconnected from the failed master, have a complete copy, and be read-only.
     pub(super) fn check_replica(&self, member: &MemberServer, server: &Server) -> Vec<Objection> {
         let (name, from) = (&member.pod.name, &self.failed_primary.pod);
-        let writable = |measured| vec![permanent_objection("writable", measured, "only the master may be writable")];
+        let writable = |measured| vec![Rule::TwoPrimaries.permanent(measured).limit("only the master may be writable")];
         let Some(upstream) = &server.upstream else { return writable(format!("{name} is a master")) };
         let mut objections = Vec::new();
         if !upstream.read_only {
             objections.extend(writable(format!("{name} is writable (replica-read-only no)")));
         }
         if upstream.is_syncing {
-            objections.push(transient_objection(
-                "notReplicating",
-                format!("{name} is syncing from {from}"),
-                "replicas must have a complete copy",
-            ));
+            objections.push(
+                Rule::Replicating
+                    .transient(format!("{name} is syncing from {from}"))
+                    .limit("replicas must have a complete copy"),
+            );
         } else if upstream.is_up {
             let measured = format!("{name} is still connected to {from}");
             objections.push(
-                transient_objection("alive", measured, "a failover needs a master that does not respond").hint(
+                Rule::PrimaryResponds.transient(measured).limit("a failover needs a master that does not respond").hint(
                     "wait for repl-timeout (60 s by default); if the connection persists, the master is still running",
                 ),
             );
@@ -172,8 +166,7 @@ impl<'a> Failover<'a> {
         others: impl Iterator<Item = (&'s MemberServer, &'s Server)>,
     ) -> Vec<Objection> {
         let name = self.candidate_name();
-        let unknown =
-            |measured| Objection::new("position", ObjectionKind::Unknown, measured, "unknown counts as unsafe");
+        let unknown = |measured| Rule::NotRead.unknown(measured);
         // An offset of 0 or 1 means that the replica restarted without its data, or never had any.
         if self.candidate.offset <= 1 {
             return vec![unknown(format!("the replication offset of {name} is unknown"))];
@@ -188,12 +181,13 @@ impl<'a> Failover<'a> {
                     .hint(format!("bring {} back", self.failed_primary.pod)),
                 ),
                 Some(offset) if offset > self.candidate.offset => Some(
-                    permanent_objection(
-                        "behind",
-                        format!("{name} is at replication offset {}, {other} at {offset}", self.candidate.offset),
-                        "the most advanced replica must be promoted",
-                    )
-                    .hint(format!("use --to {other}")),
+                    Rule::Lag
+                        .permanent(format!(
+                            "{name} is at replication offset {}, {other} at {offset}",
+                            self.candidate.offset
+                        ))
+                        .limit("the most advanced replica must be promoted")
+                        .hint(format!("use --to {other}")),
                 ),
                 Some(_) => None,
             }

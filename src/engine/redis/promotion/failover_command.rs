@@ -4,6 +4,7 @@ use super::check::{has_data, is_master, replicates_from};
 use super::{Switchover, eligibility};
 use crate::engine::redis::operations;
 use crate::engine::{MemberServer, Promotion};
+use crate::model::Rule;
 use crate::plan::{AppliedWhen, Check, Effect, Operation, Reversal, Step, Timeout, Undo, When};
 
 /// Timeout of a command.
@@ -37,11 +38,9 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
     let (Some(address), Some(host)) = (address, host) else {
         if objections.is_empty() {
             let measured = format!("{} has no DNS name in the governing Service", name(&switchover.request.candidate));
-            objections.push(eligibility::permanent_objection(
-                "noName",
-                measured,
-                "the other members need a stable DNS name to connect to it",
-            ));
+            objections.push(
+                Rule::Clients.permanent(measured).limit("the other members need a stable DNS name to connect to it"),
+            );
         }
         return Promotion { objections, ..Promotion::default() };
     };

@@ -25,10 +25,9 @@ mod tests;
 use super::server::Server;
 use super::topology::{ProbedPod, is_cluster};
 use crate::engine::promotion::MemberAnswers;
-use crate::engine::{MemberServer, OTHER_MANAGER, OldPrimary, ProbeAnswers, Promotion, PromotionRequest};
-use crate::model::{ContainerName, Known, PodName, Workload};
-use crate::plan::{Check, Objection, ObjectionKind};
-
+use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest};
+use crate::model::{ContainerName, Known, Objection, PodName, Rule, Workload};
+use crate::plan::Check;
 pub(super) use check::judge;
 pub(super) use repair::repair;
 pub(super) use sentinel_switchover::FENCE_REPLICAS;
@@ -46,7 +45,7 @@ struct Switchover<'a> {
 /// Returns the objections and steps for promoting a replica.
 pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
     let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    if let Some(objection) = check_no_other_sentinels(&probed_pods).filter(|_| !has_failover_manager(answers)) {
+    if let Some(objection) = check_no_other_sentinels(answers) {
         return Promotion { objections: vec![objection], ..Promotion::default() };
     }
     let mut promotion = if let OldPrimary::Failed(failed) = &request.old_primary {
@@ -62,18 +61,22 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
 }
 
 /// Sentinels in other pods are seen only by their connections.
-fn check_no_other_sentinels(probed_pods: &[ProbedPod<'_>]) -> Option<Objection> {
+pub(super) fn check_no_other_sentinels(answers: &ProbeAnswers<'_>) -> Option<Objection> {
+    if has_failover_manager(answers) {
+        return None;
+    }
+    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
     let rule = "they would choose another master, and writes would be lost";
     probed_pods.iter().find_map(|probed| match &probed.server()?.sentinels {
         Known::Value(0) => None,
         Known::Value(_) => {
             let measured = format!("sentinels outside the pods of this database monitor {}", probed.name());
-            let objection = Objection::new(OTHER_MANAGER, ObjectionKind::Permanent, measured, rule);
+            let objection = Rule::OtherManager.permanent(measured).limit(rule);
             Some(objection.hint("run `SENTINEL FAILOVER` on one of them; it can lose the last writes"))
         }
         Known::Unknown(why) => {
             let measured = format!("it is unknown whether sentinels monitor {} ({why})", probed.name());
-            Some(Objection::new(OTHER_MANAGER, ObjectionKind::Unknown, measured, rule))
+            Some(Rule::OtherManager.unknown(measured).limit(rule))
         }
     })
 }

@@ -1,13 +1,14 @@
 //! Repairs replication without Sentinel, so that all members replicate from the given master.
 
 use super::check::{has_data, has_highest_offset, is_master};
-use super::eligibility::{check_role_saved, permanent_objection};
+use super::eligibility::check_role_saved;
 use super::failover::rejoin;
 use super::failover_command::{COMMAND_TIMEOUT, replicate_from, save_role, step};
 use crate::engine::redis::operations;
 use crate::engine::redis::server::Server;
 use crate::engine::redis::topology::ProbedPod;
 use crate::engine::{MemberServer, ProbeAnswers, Promotion, RepairRequest};
+use crate::model::Rule;
 use crate::plan::{AppliedWhen, Step, Undo};
 
 /// Returns the steps that are missing; `None` if a member does not respond.
@@ -49,8 +50,10 @@ pub(in crate::engine::redis) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
             let replica = &member.pod.name;
             let measured =
                 format!("{replica} may have data that {name} does not have (replication IDs or offsets differ)");
-            let objection = permanent_objection("behind", measured, "a resync replaces all data of a replica");
-            repair.objections.push(objection.hint(format!("promote {replica}, or discard its data")).allow("resync"));
+            let objection = Rule::Lag.permanent(measured).limit("a resync replaces all data of a replica");
+            repair
+                .objections
+                .push(objection.hint(format!("promote {replica}, or discard its data")).under(Rule::Diverged));
         }
         repair.after.push(replicate_from(member, to, to.host.as_deref()?, &upstream.port));
     }

@@ -4,15 +4,14 @@
 //! deleted only after the promotion, and may start again immediately.
 
 use super::check::{is_promoted, pod_replicates_from, replicates_from, sentinel_prefers, sentinel_reports_master};
-use super::eligibility::{permanent_objection, transient_objection};
 use super::failover::Failover;
 use super::failover_command::step;
 use super::sentinel_switchover::{HIGHEST_PRIORITY, STEP_TIMEOUT, check_priorities};
-use crate::engine::redis::operations;
-use crate::engine::redis::recognise;
 use crate::engine::redis::topology::ProbedPod;
+use crate::engine::redis::{operations, recognise};
 use crate::engine::{MemberServer, Promotion};
-use crate::plan::{AppliedWhen, Effect, ObjectRef, Objection, ObjectionKind, Process, Step, Undo};
+use crate::model::{Objection, Rule};
+use crate::plan::{AppliedWhen, Effect, ObjectRef, Process, Step, Undo};
 
 /// The note on a side effect of every failover by Sentinel.
 pub(super) const SAVES_PASSWORDS: &str =
@@ -35,9 +34,7 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
         let measured =
             format!("no responding sentinel monitors {} and lists {}", failover.failed_primary.pod, to.pod.name);
         let rule = "a sentinel must run the failover";
-        objections.push(
-            Objection::new("sentinel", ObjectionKind::Unknown, measured, rule).hint("bring a sentinel back first"),
-        );
+        objections.push(Rule::Manager.unknown(measured).limit(rule).hint("bring a sentinel back first"));
         return Promotion { objections, ..Promotion::default() };
     };
     if !objections.is_empty() {
@@ -75,15 +72,15 @@ fn check_no_failover_running(failover: &Failover<'_>) -> Vec<Objection> {
         for monitored in probed.sentinel.iter().flatten().flatten() {
             if monitored.failover_in_progress {
                 let measured = format!("the sentinel of {name} is already running a failover of {}", monitored.name);
-                objections.push(transient_objection("failover", measured, "only one failover can run at a time"));
+                objections.push(Rule::Manager.transient(measured).limit("only one failover can run at a time"));
             }
             if !failover.is_failed_primary(&monitored.master.host) {
                 let measured = format!("the sentinel of {name} reports {} as the master", monitored.master.host);
-                objections.push(permanent_objection(
-                    "sentinel",
-                    measured,
-                    format!("a sentinel can replace only its own master, not {from}"),
-                ));
+                objections.push(
+                    Rule::Manager
+                        .permanent(measured)
+                        .limit(format!("a sentinel can replace only its own master, not {from}")),
+                );
             }
         }
     }

@@ -3,24 +3,20 @@
 //! `SENTINEL FAILOVER` treats the master as dead: writes that are not replicated are lost, and the old master stays
 //! writable for seconds. So it refuses writes from before the failover until it replicates from the candidate.
 
-use super::Switchover;
 use super::check::{
     all_caught_up, has_data, has_priority, is_fenced, is_master, is_not_being_replaced, is_promoted, replicates_from,
     sentinel_reports_master, sentinels_prefer, sentinels_report_master,
 };
-use super::eligibility::{self, permanent_objection, transient_objection};
 use super::failover_command::step;
 use super::sentinel_failover::SAVES_PASSWORDS;
-use crate::engine::redis::operations;
-use crate::engine::redis::recognise;
+use super::{Switchover, eligibility};
 use crate::engine::redis::sentinel::MonitoredMaster;
 use crate::engine::redis::server::Server;
 use crate::engine::redis::topology::ProbedPod;
+use crate::engine::redis::{operations, recognise};
 use crate::engine::{MemberServer, Promotion, Redirect};
-use crate::model::Known;
-use crate::plan::{
-    AppliedWhen, Effect, ObjectRef, Objection, ObjectionKind, Process, Reversal, Step, Timeout, Undo, When,
-};
+use crate::model::{Known, Objection, Rule};
+use crate::plan::{AppliedWhen, Effect, ObjectRef, Process, Reversal, Step, Timeout, Undo, When};
 
 /// A sentinel refreshes its view of the servers every 10 s.
 pub(super) const STEP_TIMEOUT: Timeout = Timeout::seconds(120);
@@ -46,19 +42,14 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
     let (Some(address), Some(priority), Some(sentinel)) = (address, priority, sentinel_of_master(switchover)) else {
         if objections.is_empty() {
             let measured = format!("replica-priority of {} is unknown", switchover.request.candidate.pod.name);
-            objections.push(Objection::new(
-                "priority",
-                ObjectionKind::Unknown,
-                measured,
-                "sentinels choose the new master by priority",
-            ));
+            objections.push(Rule::Manager.unknown(measured).limit("sentinels choose the new master by priority"));
         }
         return Promotion { objections, ..Promotion::default() };
     };
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let Known::Value(min_replicas) = &switchover.primary.min_replicas else {
         let measured = format!("min-replicas-to-write of {} is unknown", from.pod.name);
-        objections.push(Objection::new("minReplicas", ObjectionKind::Unknown, measured, "it is used to stop writes"));
+        objections.push(Rule::MinReplicas.unknown(measured).limit("it is used to stop writes"));
         return Promotion { objections, ..Promotion::default() };
     };
     let min_replicas = min_replicas.to_string();
@@ -108,7 +99,9 @@ fn check_no_fence_left(switchover: &Switchover<'_>) -> Option<Objection> {
         eligibility::members(switchover).find(|(_, server)| server.min_replicas == Known::Value(FENCE_REPLICAS))?;
     let measured = format!("{} is still fenced (min-replicas-to-write {FENCE_REPLICAS})", member.pod.name);
     Some(
-        permanent_objection("fenced", measured, "an earlier switchover must be repaired first")
+        Rule::Manager
+            .permanent(measured)
+            .limit("an earlier switchover must be repaired first")
             .hint(switchover.from.repair_hint()),
     )
 }
@@ -119,8 +112,7 @@ fn check_sentinels(switchover: &Switchover<'_>) -> Vec<Objection> {
     let from = switchover.probed_pod(switchover.from);
     for (probed, state) in sentinels(switchover) {
         let name = probed.name();
-        let unknown =
-            |measured: String| Objection::new("sentinel", ObjectionKind::Unknown, measured, "all sentinels must agree");
+        let unknown = |measured: String| Rule::Manager.unknown(measured).limit("all sentinels must agree");
         let all = match state {
             Ok(all) => all,
             Err(why) => {
@@ -130,25 +122,21 @@ fn check_sentinels(switchover: &Switchover<'_>) -> Vec<Objection> {
         };
         let [monitored] = all.as_slice() else {
             let measured = format!("the sentinel of {name} monitors {} masters", all.len());
-            objections.push(permanent_objection(
-                "sentinel",
-                measured,
-                "every sentinel must monitor exactly one master",
-            ));
+            objections.push(Rule::Manager.permanent(measured).limit("every sentinel must monitor exactly one master"));
             continue;
         };
         if monitored.failover_in_progress {
             let measured = format!("the sentinel of {name} is already running a failover of {}", monitored.name);
-            objections.push(transient_objection("failover", measured, "only one failover can run at a time"));
+            objections.push(Rule::Manager.transient(measured).limit("only one failover can run at a time"));
         }
         if !from.is_some_and(|from| from.is_host(&monitored.master.host)) {
             let measured = format!("the sentinel of {name} reports {} as the master", monitored.master.host);
-            objections.push(transient_objection("sentinel", measured, "all sentinels must report the current master"));
+            objections.push(Rule::Manager.transient(measured).limit("all sentinels must report the current master"));
         }
         match &monitored.failover_blocked {
             Known::Value(None) => {}
             Known::Value(Some(why)) => {
-                objections.push(transient_objection("quorum", why.clone(), "a majority of sentinels must agree"));
+                objections.push(Rule::QuorumKept.transient(why.clone()).limit("a majority of sentinels must agree"));
             }
             Known::Unknown(why) => {
                 objections
@@ -172,7 +160,7 @@ pub(super) fn check_priorities<'s>(
         let hint = "run `CONFIG SET replica-priority 100` on it";
         let measured = format!("replica-priority of {name} is 0");
         objections.push(
-            permanent_objection("priority", measured, "sentinels never promote a replica with priority 0").hint(hint),
+            Rule::Manager.permanent(measured).limit("sentinels never promote a replica with priority 0").hint(hint),
         );
     }
     let first = HIGHEST_PRIORITY.parse().unwrap_or_default();
@@ -180,7 +168,7 @@ pub(super) fn check_priorities<'s>(
         siblings.filter(|(_, server)| server.priority.is_some_and(|one| (1..=first).contains(&one)));
     for (member, _) in preferred_siblings {
         let measured = format!("replica-priority of {} is {HIGHEST_PRIORITY}", member.pod.name);
-        objections.push(permanent_objection("priority", measured, format!("sentinels must prefer {name}")));
+        objections.push(Rule::Manager.permanent(measured).limit(format!("sentinels must prefer {name}")));
     }
     objections
 }

@@ -7,8 +7,10 @@ use crate::engine::{
     FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect, RepairRequest,
     SwitchoverPath,
 };
-use crate::model::{Answer, ClaimTemplate, ContainerSpec, Known, Pod, PodName, ProbeOutput, Workload};
-use crate::plan::{Effect, EngineCheck, ObjectRef, Step, Undo, Verdict};
+use crate::model::{
+    Answer, ClaimTemplate, ContainerSpec, Known, ObjectionKind, Pod, PodName, ProbeOutput, Rule, Verdict, Workload,
+};
+use crate::plan::{Effect, EngineCheck, ObjectRef, Step, Undo};
 
 fn with_answers<T>(set: &str, outputs: &[ProbeOutput], f: impl FnOnce(&ProbeAnswers<'_>) -> T) -> T {
     let pods = pods(set);
@@ -63,7 +65,7 @@ fn changed(pod: &str, from: &str, to: &str) -> Vec<ProbeOutput> {
 }
 
 fn objections(promotion: &Promotion) -> Vec<(&'static str, &str)> {
-    promotion.objections.iter().map(|one| (one.code, one.measured.as_str())).collect()
+    promotion.objections.iter().map(|one| (one.rule.code(), one.measured.as_str())).collect()
 }
 
 fn descriptions(steps: &[Step]) -> Vec<String> {
@@ -97,16 +99,16 @@ fn failover_command_switches_the_master_and_all_others_replicate_by_dns_name() {
 fn unfit_candidates_are_refused_with_the_reason() {
     fn one(pod: &str, from: &str, to: &str) -> Vec<(&'static str, String)> {
         let promotion = promotion(&changed(pod, from, to), "redis-0", "redis-1");
-        promotion.objections.into_iter().map(|one| (one.code, one.measured)).collect()
+        promotion.objections.into_iter().map(|one| (one.rule.code(), one.measured)).collect()
     }
     let codes = |pod, from, to| one(pod, from, to).into_iter().map(|(code, _)| code).collect::<Vec<_>>();
-    assert_eq!(codes("redis-1", "master_link_status:up", "master_link_status:down"), ["notReplicating"]);
-    assert_eq!(codes("redis-2", "master_link_status:up", "master_link_status:down"), ["notReplicating"]);
+    assert_eq!(codes("redis-1", "master_link_status:up", "master_link_status:down"), ["replicating"]);
+    assert_eq!(codes("redis-2", "master_link_status:up", "master_link_status:down"), ["replicating"]);
     assert_eq!(codes("redis-2", "master_host:redis-0.redis", "master_host:redis-1.redis"), ["chained"]);
     assert_eq!(codes("redis-1", "redis_version:7.0.15", "redis_version:6.2.6"), ["version"]);
     assert_eq!(codes("redis-0", "failover_state:no-failover", "failover_state:waiting-for-sync"), ["failover"]);
     assert_eq!(codes("redis-0", "master_failover_state:no-failover", "x:y"), ["failover"]);
-    assert_eq!(codes("redis-0", "10.102.131.9", "10.102.131.99"), ["notListed"]);
+    assert_eq!(codes("redis-0", "10.102.131.9", "10.102.131.99"), ["replicating"]);
     assert_eq!(codes("redis-1", "slave_read_only:1", "slave_read_only:0"), ["writable"]);
     let expected = "redis-1 requires 3 replicas for writes (min-replicas-to-write), and would have 2 replicas";
     let few = one("redis-1", "min-replicas-to-write\n0", "min-replicas-to-write\n3");
@@ -128,7 +130,7 @@ fn an_address_that_another_replica_announces_gets_no_password() {
     let steps = format!("{:?}", planned("node-2.node as example.com", "node-1.node"));
     assert!(steps.contains("node-1.node") && !steps.contains("example.com"), "{steps}");
     for forged in ["node-1.node as node-1.com", "node-2.node as node-1.node", "node-2.node as node-1.com"] {
-        assert_eq!(objections(&planned(forged, "node-1.node"))[0].0, "notListed", "{forged}");
+        assert_eq!(objections(&planned(forged, "node-1.node"))[0].0, "replicating", "{forged}");
     }
     assert_eq!(objections(&planned("node-1.node as node-1.other", "node-1.other")), []);
 }
@@ -199,8 +201,8 @@ fn checks_of_a_switchover_are_judged_from_the_servers_answers() {
         judge("healthy", "replicates-from", "redis-0"),
         Verdict::broken("redis-0 is a master, although redis-0 is the master")
     );
-    assert!(matches!(judge("split", "is-master", "redis-0"), Verdict::Broken { .. }));
-    assert!(matches!(judge("chained", "replicates-from", "redis-1"), Verdict::NotYet { .. }));
+    assert!(judge("split", "is-master", "redis-0").is(ObjectionKind::Permanent));
+    assert!(judge("chained", "replicates-from", "redis-1").is(ObjectionKind::Transient));
 }
 
 /// A StatefulSet whose servers have their configuration files on PVCs.
@@ -307,7 +309,7 @@ fn a_failed_master_without_a_configuration_file_on_its_volume_is_demoted_once_it
 fn unfit_failover_candidates_are_refused_with_the_reason() {
     let codes = |outputs: &[ProbeOutput]| {
         let objections = failover_in(&on_volumes(), outputs).objections;
-        objections.into_iter().map(|one| one.code).collect::<Vec<_>>()
+        objections.into_iter().map(|one| one.rule.code()).collect::<Vec<_>>()
     };
     assert_eq!(codes(&answers("healthy", &REDIS[1..])), ["alive", "alive"]);
     assert_eq!(codes(&without_primary("redis-2", "slave_repl_offset:518", "slave_repl_offset:519")), ["behind"]);
@@ -315,7 +317,7 @@ fn unfit_failover_candidates_are_refused_with_the_reason() {
     assert_eq!(codes(&without_primary("redis-1", "slave_repl_offset:518", "slave_repl_offset:1")), ["position"]);
     assert_eq!(codes(&without_primary("redis-2", "master_replid:3a", "master_replid:3b")), ["position"]);
     assert_eq!(codes(&without_primary("redis-2", "master_host:redis-0", "master_host:redis-1")), ["chained"]);
-    assert_eq!(codes(&without_primary("redis-2", "sync_in_progress:0", "sync_in_progress:1")), ["notReplicating"]);
+    assert_eq!(codes(&without_primary("redis-2", "sync_in_progress:0", "sync_in_progress:1")), ["replicating"]);
     assert_eq!(codes(&without_primary("redis-1", "slave_read_only:1", "slave_read_only:0")), ["writable"]);
     let three = "min-replicas-to-write\n3";
     assert_eq!(codes(&without_primary("redis-1", "min-replicas-to-write\n0", three)), ["minReplicas"]);
@@ -340,7 +342,7 @@ fn a_failover_waits_until_no_replica_is_connected_and_none_is_ahead() {
     assert_eq!(other, Verdict::broken("redis-2 and redis-1 have different replication IDs"));
     let master = judge(&without_primary("redis-1", "role:slave", "role:master"));
     assert_eq!(master, Verdict::broken("redis-1 is a master already"));
-    assert!(matches!(judge(&without_primary("", "", "")[..1]), Verdict::Unknown { .. }));
+    assert!(judge(&without_primary("", "", "")[..1]).is(ObjectionKind::Unknown));
 }
 
 /// Answers after the loss of node-0, whose sentinel still responds. In the one of `sentinel`, `from` is replaced with `to`.
@@ -359,7 +361,7 @@ fn masterless(sentinel: &str, from: &str, to: &str) -> Vec<ProbeOutput> {
 fn one_sentinel_can_run_a_failover_without_the_others() {
     let codes = |outputs: &[ProbeOutput]| {
         let objections = failover(&Workload::default(), outputs, "node-0", "node-1").objections;
-        objections.into_iter().map(|one| one.code).collect::<Vec<_>>()
+        objections.into_iter().map(|one| one.rule.code()).collect::<Vec<_>>()
     };
     let planned = failover(&Workload::default(), &masterless("node-1", "quorum\n2", "quorum\n4"), "node-0", "node-1");
     assert_eq!(objections(&planned), []);
@@ -409,7 +411,7 @@ fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
     };
     let codes = |outputs: &[ProbeOutput], to: &str| {
         let objections = failover(&Workload::default(), outputs, from, to).objections;
-        objections.into_iter().map(|one| one.code).collect::<Vec<_>>()
+        objections.into_iter().map(|one| one.rule.code()).collect::<Vec<_>>()
     };
     let planned = failover(&Workload::default(), &failing(DOWN, &[]), from, to);
     assert_eq!(objections(&planned), []);
@@ -421,7 +423,7 @@ fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
     assert_eq!(returns, Some(format!("{from} replicates from {to}")));
     assert!(planned.redirect == Redirect::ByFailoverManager && planned.before.is_empty() && planned.after.is_empty());
     assert_eq!(codes(&failing(UP, &[]), to), ["alive"]);
-    assert_eq!(codes(&failing(DOWN, &[]), other), ["otherMaster"]);
+    assert_eq!(codes(&failing(DOWN, &[]), other), ["twoPrimaries"]);
     assert_eq!(codes(&failing(DOWN, &["shard-5"]), to), ["unresponsive"]);
     let mut alone = failing(DOWN, &[]);
     for output in &mut alone {
@@ -473,7 +475,7 @@ fn a_replica_of_the_previous_master_is_attached_only_if_the_new_one_has_its_data
         let outputs = [vec![probe_stdout("redis-0", "redis", &master)], answers("healthy", &REDIS[1..2])].concat();
         let planned = repair(&outputs, &["redis-1"], None);
         assert_eq!(
-            planned.objections.iter().any(|one| one.code == "behind"),
+            planned.objections.iter().any(|one| one.rule == Rule::Lag),
             is_refused,
             "{previous_id}, {first_own_offset}"
         );

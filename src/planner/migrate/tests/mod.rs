@@ -10,10 +10,10 @@ use super::{Migrate, finish, migrate};
 use crate::analyze::tests::build::{Change, GIB, TestCluster, mk_node, mk_pdb, mk_pod, mk_volume};
 use crate::engine;
 use crate::model::{
-    EphemeralKind, EphemeralVolume, NodeName, OwnerReference, PodName, RETAINED_LABEL, Resource, StorageClass, Taint,
-    Toleration, UpdateStrategy,
+    Allow, EphemeralKind, EphemeralVolume, NodeName, Overrides, OwnerReference, PodName, RETAINED_LABEL, Resource,
+    StorageClass, Taint, Toleration, UpdateStrategy, Verdict,
 };
-use crate::plan::{Effect, Plan, RunId, Undo, Verdict};
+use crate::plan::{Effect, Plan, RunId, Undo};
 use crate::planner::{Refusal, Situation};
 
 /// A healthy cluster whose nodes could run each other's members.
@@ -52,7 +52,7 @@ fn plan_migration(cluster: &TestCluster, member: &str, request: &Migrate) -> Res
 fn refusal_reasons(change: impl FnOnce(&mut TestCluster)) -> Vec<&'static str> {
     match plan_migration(&cluster(change), "db-2", &Migrate::default()) {
         Ok(_) => Vec::new(),
-        Err(refusal) => refusal.objections.iter().map(|one| one.code).collect(),
+        Err(refusal) => refusal.objections.iter().map(|one| one.rule.code()).collect(),
     }
 }
 
@@ -91,15 +91,15 @@ fn a_member_that_is_not_ready_is_migrated_only_with_an_override() {
         })
     };
     let refusal = plan_migration(&unhealthy(|_| ()), "db-2", &Migrate::default()).unwrap_err();
-    let codes: Vec<_> = refusal.objections.iter().map(|one| (one.code, one.allow)).collect();
-    assert_eq!(codes, [("notReady", Some("not-ready"))]);
-    let allowed = Migrate { allowed: vec!["not-ready".to_owned()], ..Migrate::default() };
+    let codes: Vec<_> = refusal.objections.iter().map(|one| (one.rule.code(), one.rule.allow())).collect();
+    assert_eq!(codes, [("movedUnready", Some(Allow::Crash))]);
+    let allowed = Migrate { overrides: Overrides::Given(vec![Allow::Crash]), ..Migrate::default() };
     let plan = plan_migration(&unhealthy(|_| ()), "db-2", &allowed).unwrap();
     let Undo::Reverse(uncordon) = &plan.steps[3].undo else { panic!("{:?}", plan.steps[3]) };
     assert_eq!(uncordon.ensures, [], "the undo does not wait for a member that was not ready");
     let refusal =
         plan_migration(&unhealthy(|cluster| cluster.snapshot.pdbs.push(mk_pdb("second", 1))), "db-2", &allowed);
-    assert_eq!(refusal.unwrap_err().objections[0].code, "pdb", "all other checks still apply");
+    assert_eq!(refusal.unwrap_err().objections[0].rule.code(), "pdb", "all other checks still apply");
 }
 
 #[test]
@@ -119,12 +119,12 @@ fn each_reason_to_refuse_has_its_code() {
     let cases: [(&str, Change); 22] = [
         ("finalizer", |cluster| cluster.claim(2).meta.finalizers.push("example.com/backup".to_owned())),
         ("block", |cluster| cluster.claim(2).volume_mode = "Block".to_owned()),
-        ("accessMode", |cluster| cluster.claim(2).access_modes = vec!["ReadWriteOncePod".to_owned()]),
+        ("unsupported", |cluster| cluster.claim(2).access_modes = vec!["ReadWriteOncePod".to_owned()]),
         ("resize", |cluster| {
             let resizing = crate::analyze::tests::build::condition("FileSystemResizePending", "True", "", "");
             cluster.claim(2).conditions = vec![resizing];
         }),
-        ("dataSource", |cluster| cluster.set().claim_templates[0].has_source = true),
+        ("unsupported", |cluster| cluster.set().claim_templates[0].has_source = true),
         ("class", |cluster| cluster.snapshot.classes[0].waits_for_consumer = false),
         ("class", |cluster| cluster.snapshot.classes.clear()),
         ("claim", |cluster| cluster.volume(2).claim = None),
@@ -142,7 +142,7 @@ fn each_reason_to_refuse_has_its_code() {
         ("rollout", |cluster| {
             cluster.set().update = UpdateStrategy::RollingUpdate { partition: 1, max_unavailable: None };
         }),
-        ("hostPath", |cluster| {
+        ("volume", |cluster| {
             let volume = EphemeralVolume { name: "cache".to_owned(), kind: EphemeralKind::HostPath };
             cluster.set().template.ephemeral_volumes = vec![volume];
         }),
@@ -181,7 +181,12 @@ fn a_target_node_that_cannot_run_the_member_is_refused() {
     let to = |node: &str, change: fn(&mut TestCluster)| {
         let request = Migrate { to: Some(NodeName(node.to_owned())), ..Migrate::default() };
         let refusal = plan_migration(&cluster(change), "db-2", &request).unwrap_err();
-        refusal.objections.iter().map(|one| format!("{}: {}", one.code, one.measured)).collect::<Vec<_>>().join("; ")
+        refusal
+            .objections
+            .iter()
+            .map(|one| format!("{}: {}", one.rule.code(), one.measured))
+            .collect::<Vec<_>>()
+            .join("; ")
     };
     assert_eq!(to("node-3", |_| ()), "target: db-2 is already on node-3");
     assert_eq!(to("node-9", |_| ()), "target: node/node-9 does not exist");
@@ -197,9 +202,9 @@ fn a_target_node_that_cannot_run_the_member_is_refused() {
 fn a_primary_is_migrated_only_with_an_override() {
     let refusal = plan_migration(&cluster(|_| ()), "db-0", &Migrate::default()).unwrap_err();
     let objection = &refusal.objections[0];
-    assert_eq!((objection.code, objection.allow), ("unsafe", Some("downtime")));
+    assert_eq!((objection.rule.code(), objection.rule.allow()), ("primary", Some(Allow::Downtime)));
     assert!(objection.hint.as_deref().unwrap_or_default().contains("no Service leads only to db-0"), "{objection:?}");
-    let allowed = Migrate { allowed: vec!["downtime".to_owned()], ..Migrate::default() };
+    let allowed = Migrate { overrides: Overrides::Given(vec![Allow::Downtime]), ..Migrate::default() };
     assert!(plan_migration(&cluster(|_| ()), "db-0", &allowed).is_ok());
 }
 
@@ -211,10 +216,11 @@ fn an_unknown_role_can_be_overridden_only_without_a_known_engine() {
             cluster.engine = engine;
         })
     };
-    let word = |engine| plan_migration(&unknown(engine), "db-2", &Migrate::default()).unwrap_err().objections[0].allow;
-    assert_eq!(word("generic"), Some("unknown-role"));
+    let word =
+        |engine| plan_migration(&unknown(engine), "db-2", &Migrate::default()).unwrap_err().objections[0].rule.allow();
+    assert_eq!(word("generic"), Some(Allow::UnknownRole));
     assert_eq!(word("postgres"), None, "its role must be determined");
-    let allowed = Migrate { allowed: vec!["unknown-role".to_owned()], ..Migrate::default() };
+    let allowed = Migrate { overrides: Overrides::Given(vec![Allow::UnknownRole]), ..Migrate::default() };
     assert!(plan_migration(&unknown("generic"), "db-2", &allowed).is_ok());
 }
 
@@ -230,7 +236,7 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
     };
     let end = |cluster: &TestCluster, member: &str| {
         let id = RunId("20261121-093015-001".to_owned());
-        finish(&situation(cluster), &PodName(member.to_owned()), &[], id, cluster.snapshot.taken_at)
+        finish(&situation(cluster), &PodName(member.to_owned()), &Overrides::default(), id, cluster.snapshot.taken_at)
     };
     let plan = end(&cluster(kept), "db-2").unwrap();
     assert_eq!(plan.steps.iter().map(|step| step.effect.to_string()).collect::<Vec<_>>(), ["delete pv/pv-old"]);
@@ -254,20 +260,20 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
             (cluster.snapshot.claims[0].meta.created, cluster.volume(0).meta.created) = (now, volume_created);
         })
     };
-    assert_eq!(end(&primary_has_new_pvc(now), "db-2").unwrap_err().objections[0].code, "diverged");
+    assert_eq!(end(&primary_has_new_pvc(now), "db-2").unwrap_err().objections[0].rule.code(), "diverged");
     let copied_at = now.map(|now| now - jiff::SignedDuration::from_mins(1));
     assert!(end(&primary_has_new_pvc(copied_at), "db-2").is_ok(), "the primary was migrated as well");
-    assert_eq!(end(&cluster(kept), "db-1").unwrap_err().objections[0].code, "nothing");
+    assert_eq!(end(&cluster(kept), "db-1").unwrap_err().objections[0].rule.code(), "nothing");
     let used = cluster(|cluster| {
         kept(cluster);
         cluster.volume(3).phase = "Bound".to_owned();
     });
-    assert_eq!(end(&used, "db-2").unwrap_err().objections[0].code, "volume");
+    assert_eq!(end(&used, "db-2").unwrap_err().objections[0].rule.code(), "volume");
     let unhealthy = cluster(|cluster| {
         kept(cluster);
         cluster.not_ready(2);
     });
-    assert_eq!(end(&unhealthy, "db-2").unwrap_err().objections[0].code, "notReady");
+    assert_eq!(end(&unhealthy, "db-2").unwrap_err().objections[0].rule.code(), "notReady");
 }
 
 #[test]
@@ -285,8 +291,8 @@ fn a_former_primary_does_not_return_to_its_volume_if_another_member_is_the_prima
     let mut plan = plan_migration(&cluster, "db-2", &Migrate::default()).unwrap();
     let verdict = |plan: &Plan| crate::planner::judge::is_not_replaced(&situation(&cluster), plan, &"db-2".into());
     assert_eq!(verdict(&plan), Verdict::Holds, "it runs as a replica, and keeps its volume");
-    for check in ["old-volume", "new-volume"] {
-        plan.overrides = vec![check.to_owned()];
+    for check in [crate::plan::VolumeChoice::Old, crate::plan::VolumeChoice::New] {
+        plan.volume = Some(check);
         assert_eq!(verdict(&plan), Verdict::broken("db-0 is the primary now: db-2 would start as a second primary"));
     }
 }

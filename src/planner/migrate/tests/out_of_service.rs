@@ -4,10 +4,10 @@ use super::reattach::{network, objection_messages, plan_migration, refusal_reaso
 use super::{cluster, situation, stages};
 use crate::analyze::tests::build::{Change, TestCluster, ago, condition, labels, meta, mk_pdb};
 use crate::model::{
-    Heartbeat, Known, Meta, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, OwnerReference, Resource,
-    StrandedPod, Taint, Toleration,
+    Allow, Heartbeat, Known, Meta, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, ObjectionKind, Overrides,
+    OwnerReference, Resource, StrandedPod, Taint, Toleration, Verdict,
 };
-use crate::plan::{Check, Effect, JournalEntry, JournalEvent, Plan, Run, RunId, Undo, Verdict};
+use crate::plan::{Check, Effect, JournalEntry, JournalEvent, Plan, Run, RunId, Undo};
 use crate::planner::migrate::{Migrate, finish};
 use crate::planner::{judge, undo};
 
@@ -73,37 +73,37 @@ fn a_node_without_heartbeat_is_tainted_once_its_name_was_typed() {
 fn without_a_prompt_an_override_must_confirm_that_the_node_is_off() {
     let not_probed = Migrate { interactive: false, ..Migrate::default() };
     let refused = plan_migration(&cluster_with_node_off(|_| ()), "db-2", &not_probed).unwrap_err();
-    assert_eq!(refused.objections[0].allow, Some("node-off"));
+    assert_eq!(refused.objections[0].rule.allow(), Some(Allow::NodeOff));
     assert_eq!(
         objection_messages(&refused),
-        ["nodeOff: node/node-3 is NotReady: it is unknown whether db-2 still runs there"]
+        ["node: node/node-3 is NotReady: it is unknown whether db-2 still runs there"]
     );
-    let allowed = Migrate { allowed: vec!["node-off".to_owned()], ..not_probed };
+    let allowed = Migrate { overrides: Overrides::Given(vec![Allow::NodeOff]), ..not_probed };
     assert!(plan_migration(&cluster_with_node_off(|_| ()), "db-2", &allowed).is_ok());
 }
 
 #[test]
 fn a_node_that_may_still_run_is_not_tainted() {
     let cases: [(&str, Change); 7] = [
-        ("source: the last heartbeat of node-3 was 59 s ago", |cluster| {
+        ("replicating: the last heartbeat of node-3 was 59 s ago", |cluster| {
             cluster.snapshot.heartbeats[0].renewed = ago(59);
         }),
-        ("source: the last heartbeat of node-3 was 0 s ago", |cluster| {
+        ("replicating: the last heartbeat of node-3 was 0 s ago", |cluster| {
             cluster.snapshot.heartbeats[0].renewed = ago(-30);
         }),
-        ("source: the last heartbeat of node-3 is unknown (it has no lease)", |cluster| {
+        ("replicating: the last heartbeat of node-3 is unknown (it has no lease)", |cluster| {
             cluster.snapshot.heartbeats.clear();
         }),
-        ("source: the last heartbeat of node-3 is unknown (forbidden)", |cluster| {
+        ("replicating: the last heartbeat of node-3 is unknown (forbidden)", |cluster| {
             cluster.gap(Resource::Heartbeats, "forbidden");
         }),
-        ("source: the kubelet of node-3 reports that it is not ready (KubeletNotReady)", |cluster| {
+        ("replicating: the kubelet of node-3 reports that it is not ready (KubeletNotReady)", |cluster| {
             cluster.node(2).conditions = vec![condition("Ready", "False", "KubeletNotReady", "")];
         }),
         ("notRead: the pods on node-3 are unknown (forbidden)", |cluster| {
             cluster.gap(Resource::StrandedPods, "forbidden");
         }),
-        ("tolerations: the pods tolerate node.kubernetes.io/out-of-service", |cluster| {
+        ("fence: the pods tolerate node.kubernetes.io/out-of-service", |cluster| {
             let key = OUT_OF_SERVICE_TAINT.to_owned();
             let toleration = Toleration { key, operator: "Exists".to_owned(), ..Toleration::default() };
             cluster.set().template.scheduling.tolerations = vec![toleration];
@@ -119,9 +119,9 @@ fn a_node_that_may_still_run_is_not_tainted() {
     )
     .unwrap_err();
     let objection = &refused.objections[0];
-    assert_eq!(objection.rule, "a node is considered powered off after 60 s without a heartbeat");
+    assert_eq!(objection.limit, "a node is considered powered off after 60 s without a heartbeat");
     assert_eq!(objection.hint.as_deref(), Some("power it off, and try again in 1 s"));
-    assert_eq!(objection.allow, None, "this cannot be overridden");
+    assert_eq!(objection.rule.allow(), None, "this cannot be overridden");
     assert_eq!(
         refusal_reasons(
             &cluster_with_node_off(|cluster| cluster.snapshot.heartbeats[0].renewed = ago(60)),
@@ -166,7 +166,7 @@ fn the_limits_of_an_eviction_or_a_cordon_do_not_matter() {
 fn a_volume_that_is_pinned_to_a_dead_node_is_not_migrated() {
     let kept = cluster(|cluster| cluster.node_down(2));
     let refused = plan_migration(&kept, "db-2", &Migrate::default()).unwrap_err();
-    let source = refused.objections.iter().find(|one| one.code == "source").expect("the node");
+    let source = refused.objections.iter().find(|one| one.rule.code() == "source").expect("the node");
     assert_eq!(source.measured, "node/node-3 is NotReady, and pv-2 is pinned to it");
     assert!(
         source.hint.as_deref().is_some_and(|description| description.starts_with("bring node-3 back")),
@@ -248,8 +248,8 @@ fn a_node_that_sends_a_heartbeat_again_is_not_tainted() {
         "node/node-3 is ready: it is not off",
     );
     broken(|cluster| cluster.node(2).meta.uid = "another".into(), "node/node-3 no longer exists");
-    assert!(matches!(verdict_after(|cluster| cluster.snapshot.heartbeats.clear()), Verdict::Unknown { .. }));
-    assert!(matches!(verdict_after(|cluster| cluster.gap(Resource::Heartbeats, "forbidden")), Verdict::Unknown { .. }));
+    assert!(verdict_after(|cluster| cluster.snapshot.heartbeats.clear()).is(ObjectionKind::Unknown));
+    assert!(verdict_after(|cluster| cluster.gap(Resource::Heartbeats, "forbidden")).is(ObjectionKind::Unknown));
 }
 
 #[test]
@@ -278,7 +278,7 @@ fn cleanup_removes_the_taint_once_the_node_has_been_ready_for_a_while() {
             change(cluster);
         });
         let id = RunId("20261121-093015-001".to_owned());
-        finish(&situation(&cluster), &"db-2".into(), &[], id, cluster.snapshot.taken_at)
+        finish(&situation(&cluster), &"db-2".into(), &Overrides::default(), id, cluster.snapshot.taken_at)
     };
     let plan = finish_after(60, |_| ()).unwrap_or_else(|refusal| panic!("{:?}", objection_messages(&refusal)));
     assert_eq!(stages(&plan), ["remove"]);
@@ -288,11 +288,11 @@ fn cleanup_removes_the_taint_once_the_node_has_been_ready_for_a_while() {
     assert!(matches!(plan.steps[0].requires[0], Check::NodeStable { .. }));
     assert!(matches!(plan.steps[0].undo, Undo::NotNeeded { .. }));
     let messages = |seconds, change| objection_messages(&finish_after(seconds, change).unwrap_err());
-    assert_eq!(messages(12, |_| ()), ["nodeOff: node/node-3 has been ready for 12 s"]);
-    assert_eq!(messages(60, |cluster| cluster.node_down(2)), ["nodeOff: node/node-3 is NotReady"]);
+    assert_eq!(messages(12, |_| ()), ["node: node/node-3 has been ready for 12 s"]);
+    assert_eq!(messages(60, |cluster| cluster.node_down(2)), ["node: node/node-3 is NotReady"]);
     assert_eq!(
         messages(60, |cluster| cluster.node(2).conditions[0].since = None),
-        ["nodeOff: it is unknown how long node/node-3 has been ready"]
+        ["node: it is unknown how long node/node-3 has been ready"]
     );
     let nothing = "nothing: db-2 has no old volume: its volumes are reattached, not copied";
     assert_eq!(

@@ -5,8 +5,9 @@ use crate::analyze::tests::build::{
     Change, GIB, TestCluster, ago, condition, labels, meta, mk_claim, mk_pdb, mk_pod, mk_volume, requirement,
 };
 use crate::model::{
-    AntiAffinityTerm, Attachment, ClaimTemplate, CsiDriver, CsiNode, EphemeralKind, EphemeralVolume, Meta, Namespace,
-    Node, NodeName, NodeTerm, Resource, Selector, Taint, Toleration, UpdateStrategy, Volume, ZONE_LABEL,
+    Allow, AntiAffinityTerm, Attachment, ClaimTemplate, CsiDriver, CsiNode, EphemeralKind, EphemeralVolume, Meta,
+    Namespace, Node, NodeName, NodeTerm, Overrides, Resource, Selector, Taint, Toleration, UpdateStrategy, Volume,
+    ZONE_LABEL,
 };
 use crate::plan::{Check, Effect, Goal, JournalEntry, JournalEvent, Plan, Progress, RequiredReads, Run, RunId};
 use crate::planner::migrate::{Migrate, Strategy, finish};
@@ -68,7 +69,7 @@ pub(super) fn plan_migration(cluster: &TestCluster, member: &str, request: &Migr
 }
 
 pub(super) fn objection_messages(refusal: &Refusal) -> Vec<String> {
-    refusal.objections.iter().map(|one| format!("{}: {}", one.code, one.measured)).collect()
+    refusal.objections.iter().map(|one| format!("{}: {}", one.rule.code(), one.measured)).collect()
 }
 
 /// The reasons not to migrate db-2, each with its code.
@@ -149,12 +150,12 @@ fn each_reason_to_refuse_is_named() {
             cluster.claim(2).meta.deleting = ago(1);
         }),
         ("volume: pv/pv-2 is Failed", |cluster| cluster.volume(2).phase = "Failed".to_owned()),
-        ("hostPath: pv/pv-2 is a hostPath directory", |cluster| cluster.volume(2).source = "hostPath".to_owned()),
-        ("hostPath: volume cache is a hostPath directory", |cluster| {
+        ("volume: pv/pv-2 is a hostPath directory", |cluster| cluster.volume(2).source = "volume".to_owned()),
+        ("volume: volume cache is a hostPath directory", |cluster| {
             let volume = EphemeralVolume { name: "cache".to_owned(), kind: EphemeralKind::HostPath };
             cluster.set().template.ephemeral_volumes = vec![volume];
         }),
-        ("tolerations: the pods tolerate the taint of a cordoned node", |cluster| {
+        ("fence: the pods tolerate the taint of a cordoned node", |cluster| {
             let cordon = "node.kubernetes.io/unschedulable".to_owned();
             let toleration = Toleration { key: cordon, operator: "Exists".to_owned(), ..Toleration::default() };
             cluster.set().template.scheduling.tolerations = vec![toleration];
@@ -165,7 +166,7 @@ fn each_reason_to_refuse_is_named() {
             cluster.snapshot.pdbs.push(mk_pdb("second", 1));
         }),
         ("unsafe: ", |cluster| cluster.snapshot.pdbs[0].disruptions_allowed = 0),
-        ("shared: pvc/data-db-2 is also used by report-0", |cluster| {
+        ("claim: pvc/data-db-2 is also used by report-0", |cluster| {
             let mut other = mk_pod("report", 0, "node-3");
             other.claims = vec![("data".to_owned(), "data-db-2".into())];
             cluster.snapshot.pods.push(other);
@@ -289,7 +290,7 @@ fn the_scheduler_must_have_no_other_choice_than_the_given_node() {
         refusal_reasons(&network(only), &to("node-1")).join("; "),
         "target: node-1: cordoned; otherNode: node-4 could also run db-2"
     );
-    let allowed = Migrate { allowed: vec!["other-node".to_owned()], ..to("node-4") };
+    let allowed = Migrate { overrides: Overrides::Given(vec![Allow::Placement]), ..to("node-4") };
     let plan = plan_migration(&network(|_| ()), "db-2", &allowed).unwrap();
     assert!(matches!(&plan.goal, Goal::Migrate { to: None, .. }), "{:?}", plan.goal);
     let cordoned = |cluster: &mut TestCluster| cluster.node(3).unschedulable = true;
@@ -305,21 +306,21 @@ fn a_strategy_that_a_volume_does_not_support_is_refused() {
     let by = |strategy| Migrate { strategy, ..Migrate::default() };
     assert_eq!(
         refusal_reasons(&network(|_| ()), &by(Strategy::Copy)),
-        ["strategy: pv/pv-2 of pvc/data-db-2 is not pinned to a node"]
+        ["unsupported: pv/pv-2 of pvc/data-db-2 is not pinned to a node"]
     );
     assert_eq!(refusal_reasons(&network(|_| ()), &by(Strategy::Reattach)), [""; 0]);
     assert_eq!(
         refusal_reasons(&cluster(|_| ()), &by(Strategy::Reattach)),
-        ["strategy: pv/pv-2 of pvc/data-db-2 is pinned to node-3"]
+        ["unsupported: pv/pv-2 of pvc/data-db-2 is pinned to node-3"]
     );
     assert_eq!(refusal_reasons(&cluster(|_| ()), &by(Strategy::Copy)), [""; 0]);
     assert_eq!(
         refusal_reasons(&mixed(|_| ()), &by(Strategy::Copy)),
-        ["strategy: pv/pv-2 of pvc/log-db-2 is not pinned to a node"]
+        ["unsupported: pv/pv-2 of pvc/log-db-2 is not pinned to a node"]
     );
     assert_eq!(
         refusal_reasons(&mixed(|_| ()), &by(Strategy::Reattach)),
-        ["strategy: pv/local-2 of pvc/data-db-2 is pinned to node-3"]
+        ["unsupported: pv/local-2 of pvc/data-db-2 is pinned to node-3"]
     );
 }
 
@@ -372,7 +373,8 @@ fn undo_only_uncordons_the_node() {
 fn there_is_nothing_to_clean_up_after_reattaching() {
     let cluster = network(|_| ());
     let id = RunId("20261121-093015-001".to_owned());
-    let refusal = finish(&situation(&cluster), &"db-2".into(), &[], id, cluster.snapshot.taken_at).unwrap_err();
+    let refusal =
+        finish(&situation(&cluster), &"db-2".into(), &Overrides::default(), id, cluster.snapshot.taken_at).unwrap_err();
     assert_eq!(
         objection_messages(&refusal),
         ["nothing: db-2 has no old volume: its volumes are reattached, not copied"]

@@ -2,10 +2,9 @@
 
 use super::reattach::{mk_attachment, network, plan_migration};
 use crate::analyze::tests::build::{TestCluster, ago, condition};
-use crate::model::{NodeName, Phase, Resource};
-use crate::plan::{Check, Plan, Verdict};
-use crate::planner::Migrate;
-use crate::planner::judge;
+use crate::model::{NodeName, Objection, ObjectionKind, Phase, Resource, Verdict};
+use crate::plan::{Check, Plan};
+use crate::planner::{Migrate, judge};
 
 /// The check that a plan for db-2 waits for.
 fn check(plan: &Plan) -> Check {
@@ -22,12 +21,12 @@ fn verdict_after(change: impl FnOnce(&mut TestCluster)) -> Verdict {
 fn why(change: impl FnOnce(&mut TestCluster)) -> String {
     match verdict_after(change) {
         Verdict::Holds => "holds".to_owned(),
-        Verdict::NotYet { why, measure } => {
+        Verdict::Fails(Objection { kind: ObjectionKind::Transient, measured: why, measure, .. }) => {
             assert_eq!(measure, None);
             why
         }
-        Verdict::Unknown { why } => format!("unknown: {why}"),
-        Verdict::Broken { why } => format!("broken: {why}"),
+        Verdict::Fails(Objection { kind: ObjectionKind::Unknown, measured: why, .. }) => format!("unknown: {why}"),
+        Verdict::Fails(Objection { measured: why, .. }) => format!("broken: {why}"),
     }
 }
 

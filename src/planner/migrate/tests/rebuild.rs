@@ -4,8 +4,8 @@ use super::reattach::{network, objection_messages};
 use super::{cluster, situation, stages};
 use crate::analyze::tests::build::{Change, TestCluster, ago, mk_service};
 use crate::engine;
-use crate::model::{Heartbeat, Known, PodName, Role};
-use crate::plan::{Check, Effect, Goal, JournalEntry, JournalEvent, Plan, Run, RunId, Verdict};
+use crate::model::{Allow, Heartbeat, Known, PodName, Role, Verdict};
+use crate::plan::{Check, Effect, Goal, JournalEntry, JournalEvent, Plan, Run, RunId};
 use crate::planner::migrate::{Migrate, Strategy, migrate};
 use crate::planner::{Refusal, Situation, judge, undo};
 
@@ -54,7 +54,7 @@ fn an_engine_that_may_not_resync_an_empty_member_is_refused() {
     ] {
         let refused = plan_with_engine(&cluster(|_| ()), name, "db-2", &Migrate::default()).expect_err(name);
         let objection = refused.objections.iter().find(|one| one.measured.contains(description)).expect(name);
-        assert_eq!(objection.allow.is_none(), ["cassandra", "generic"].contains(&name), "{objection:?}");
+        assert_eq!(objection.rule.allow().is_none(), ["cassandra", "generic"].contains(&name), "{objection:?}");
     }
 }
 
@@ -69,11 +69,11 @@ fn a_member_that_may_have_unreplicated_data_is_not_rebuilt() {
         ("cascade: db-2 has replicas: db-1", |cluster| {
             cluster.member(2).followers = Some(vec!["db-1".to_owned()]);
         }),
-        ("writes: service/db-primary sends writes to db-2", |cluster| {
+        ("clients: service/db-primary sends writes to db-2", |cluster| {
             let selector = [("statefulset.kubernetes.io/pod-name", "db-2")];
             cluster.snapshot.services.push(mk_service("db-primary", &selector));
         }),
-        ("source: the last heartbeat of node-3 was 59 s ago", |cluster| {
+        ("replicating: the last heartbeat of node-3 was 59 s ago", |cluster| {
             cluster.node_down(2);
             cluster.snapshot.heartbeats = vec![Heartbeat { node: "node-3".into(), renewed: ago(59) }];
         }),
@@ -85,7 +85,7 @@ fn a_member_that_may_have_unreplicated_data_is_not_rebuilt() {
     let master = refusal_reasons(&cluster(|_| ()), "db-0");
     assert!(master.iter().any(|one| one.starts_with("resync: db-0 is the master")), "{master:?}");
     let follows = refusal_reasons(&network(|_| ()), "db-2");
-    assert_eq!(follows, ["strategy: pv/pv-2 of pvc/data-db-2 is not pinned to a node"]);
+    assert_eq!(follows, ["unsupported: pv/pv-2 of pvc/data-db-2 is not pinned to a node"]);
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn a_member_on_a_dead_node_is_rebuilt_without_eviction() {
         &Migrate { interactive: false, ..Migrate::default() },
     )
     .unwrap_err();
-    assert_eq!(refused.objections[0].allow, Some("node-off"));
+    assert_eq!(refused.objections[0].rule.allow(), Some(Allow::NodeOff));
     let Goal::Migrate { empty: true, .. } = plan.goal else { panic!("{:?}", plan.goal) };
     let lost = cluster_with_node_off(|cluster| cluster.member(0).role = Known::Unknown("no answer".to_owned()));
     assert!(

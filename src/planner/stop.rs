@@ -1,0 +1,115 @@
+//! Whether a member may stop: the reasons of the column SAFE, as far as they apply to what a command does with it.
+
+use super::Situation;
+use crate::analyze::report::{PodState, Row};
+use crate::model::Rule;
+use crate::model::{Code, Objection, PodName, Role};
+
+const NEEDS_OTHERS: &str = "the other members must work without it while it is down";
+
+/// What happens to a member that is stopped.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Disruption {
+    /// It gets a new pod with the same volumes.
+    Restart,
+    /// It starts on another node with its data.
+    Move,
+    /// Like `Move`, but its node is off: it has stopped already.
+    MoveOffDeadNode,
+    /// It starts with empty volumes.
+    Rebuild,
+}
+
+/// The reasons not to stop a member now. `is_demoted_first` leaves out those that apply only to a primary.
+pub(super) fn may_stop(
+    situation: &Situation<'_>,
+    row: &Row,
+    how: Disruption,
+    is_demoted_first: bool,
+) -> Vec<Objection> {
+    let applies = |Objection { rule, .. }: &&Objection| match how {
+        _ if is_demoted_first && matches!(rule, Rule::Primary | Rule::LastCopy) => false,
+        // A restart has its own checks of revisions: it may be the way out of a stuck rollout.
+        Disruption::Restart => *rule != Rule::Rollout,
+        Disruption::Move => *rule != Rule::Node,
+        Disruption::MoveOffDeadNode => *rule == Rule::FormerPrimary,
+        Disruption::Rebuild if row.state != PodState::Ready => *rule == Rule::LowerOrdinals,
+        Disruption::Rebuild => !matches!(rule, Rule::Node | Rule::History | Rule::Clusters),
+    };
+    let mut found: Vec<_> = row.objections.iter().filter(applies).map(|one| for_refusal(row, one.clone())).collect();
+    match how {
+        Disruption::Restart | Disruption::Move if !is_demoted_first => {
+            found.extend(check_persistence(situation, &row.pod));
+            found.extend(check_primary(situation, row));
+        }
+        Disruption::MoveOffDeadNode => found.extend(check_restart(situation, &row.pod)),
+        Disruption::Restart | Disruption::Move | Disruption::Rebuild => {}
+    }
+    found
+}
+
+/// Whether a rule is about the next pod of a member, and not about the time without it.
+pub(super) fn concerns_new_pod(rule: Rule) -> bool {
+    use Rule::{Claim, Clusters, Deleting, Ephemeral, FormerPrimary, History, Node, RoleReset};
+    matches!(rule, RoleReset | FormerPrimary | Ephemeral | Claim | Node | Deleting | Clusters | History)
+}
+
+/// Adds what a row of `status` does not need: the member, the rule, and the way out.
+#[expect(clippy::wildcard_enum_match_arm, reason = "most rules need no hint")]
+fn for_refusal(row: &Row, objection: Objection) -> Objection {
+    let limit = match objection.rule {
+        Rule::Backup | Rule::TwoPrimaries | Rule::LowerOrdinals | Rule::FormerPrimary => objection.rule.text(),
+        rule if concerns_new_pod(rule) => Rule::RoleReset.text(),
+        _ => NEEDS_OTHERS,
+    };
+    let hint = match objection.rule {
+        Rule::Clusters => Some(
+            "if a new template has split a member off: save its writes, run `kubectl rollout undo`, and delete only its pod",
+        ),
+        Rule::TwoPrimaries => Some(
+            "save the writes of the wrong primary, and make it a replica first (standby.signal; `replicaof` in its configuration)",
+        ),
+        Rule::LowerOrdinals => Some("repair the members from the lowest ordinal"),
+        Rule::FormerPrimary => Some("override only if it was a replica when it went down"),
+        _ => None,
+    };
+    let measured = format!("{}: {}", row.pod, objection.measured);
+    Objection { measured, about: None, hint: hint.map(str::to_owned), ..objection }.limit(limit)
+}
+
+/// The column has no other reason for a primary than its role.
+fn check_primary(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
+    if !situation.is_primary(&row.pod) {
+        return Vec::new();
+    }
+    let backup = situation.topology.objections.iter().find(|one| one.is_about(&row.pod) && one.rule == Rule::Backup);
+    let manager = situation
+        .other_manager()
+        .map(|one| Rule::Replaced.objection(one.kind, one.measured).hint("make them promote another member first"));
+    backup.map(|one| for_refusal(row, one.clone())).into_iter().chain(manager).collect()
+}
+
+/// `--allow downtime` accepts no data loss, but a primary that keeps its data only in memory restarts empty.
+fn check_persistence(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
+    let role = situation.topology.member(member).and_then(|one| one.role.value());
+    let subject = format!("pod/{member}");
+    let finding =
+        situation.report.findings.iter().find(|one| one.code == Code::PersistenceOff && one.subject == subject);
+    let objection = match finding {
+        Some(finding) => Rule::EmptyPrimary.permanent(&finding.message).limit(&finding.why),
+        // The settings of a running server do not show which file its next start reads.
+        None => check_restart(situation, member).filter(|_| matches!(role, Some(Role::Primary | Role::Peer)))?,
+    };
+    let hint = "make sure that the configuration of its next start loads the saved data, or switch over to a replica";
+    Some(objection.hint(hint))
+}
+
+/// A member that is down could not save its latest data.
+pub(super) fn check_restart(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
+    let risk = situation.with_answers(|answers| (situation.engine.restart_risk)(answers, member))?;
+    Some(
+        Rule::EmptyPrimary
+            .permanent(risk)
+            .hint(format!("run a failover first: `{}`", situation.command("promote", " --failover"))),
+    )
+}
