@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use crate::archive::ArchiveError;
 use crate::cluster::ClusterError;
+use crate::model::Objection;
 
 /// Why a command failed. Scripts may rely on the exit code of each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,12 +66,34 @@ pub struct Failure {
     pub details: String,
     /// What to run or check next.
     pub hints: Vec<String>,
+    /// The message without its claim that nothing was changed, for a command whose earlier runs have changed something.
+    pub cause: Option<Box<str>>,
+    /// The reasons of a refusal, which `details` shows.
+    pub objections: Vec<Objection>,
 }
 
 impl Failure {
     /// Creates a failure without a hint.
     pub fn new(kind: FailureKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), details: String::new(), hints: Vec::new() }
+        Self {
+            kind,
+            message: message.into(),
+            details: String::new(),
+            hints: Vec::new(),
+            cause: None,
+            objections: Vec::new(),
+        }
+    }
+
+    /// Creates a failure before any change.
+    pub fn unchanged(kind: FailureKind, cause: impl Into<String>) -> Self {
+        let cause = cause.into();
+        Self { cause: Some(cause.as_str().into()), ..Self::new(kind, format!("nothing was changed: {cause}")) }
+    }
+
+    /// Creates a refusal before any change.
+    pub fn refused(cause: impl Into<String>) -> Self {
+        Self::unchanged(FailureKind::Refused, cause)
     }
 
     /// Creates a failure that prints nothing: only its exit code matters.

@@ -11,6 +11,7 @@
 //! ```
 
 pub mod report;
+pub mod route;
 
 mod advice;
 mod attachments;

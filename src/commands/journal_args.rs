@@ -102,13 +102,13 @@ pub(super) fn with_recovery_hints(
     workload: &WorkloadRef,
     location: JournalLocation,
 ) -> Failure {
-    if run.is_some_and(Run::is_before_fencing) {
+    if run.is_some_and(Run::is_expired) {
         return failure.hint(undo_hint(workload, location));
     }
     // Neither an undo nor a run past its point of no return can be undone.
     let can_be_undone = run.is_some_and(|run| !run.is_closed() && run.irreversible_reason().is_none());
     let alternative = match run {
-        Some(run) if can_be_undone && run.is_restart_without_leftovers() => {
+        Some(run) if can_be_undone && run.has_nothing_to_revert() => {
             format!("or end it here with `{}`; nothing can be reverted", command("undo", workload, location))
         }
         Some(run) if can_be_undone && run.has_started_point_of_no_return() => {

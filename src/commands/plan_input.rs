@@ -13,10 +13,12 @@ use crate::cluster::{Cluster, Scope};
 use crate::collect::{
     Collected, Keep, Probing, ReadRequest, probe_members, read_cluster, read_part, read_statefulsets,
 };
+use crate::execute::PROBE_TIMEOUT;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, unfinished_recreations};
 use crate::model::{DATABASE_ANNOTATION, Namespace, Obstacle, PodName, Snapshot, Workload, WorkloadName};
 use crate::phrase::{kubectl, list};
+use crate::plan::Plan;
 use crate::plan::{RequiredReads, Timeout, WorkloadRef};
 use crate::planner::Situation;
 
@@ -66,6 +68,18 @@ pub(super) struct PlanInput {
 }
 
 impl PlanInput {
+    /// The input of a command that continues after a run.
+    pub(super) fn of(plan: &Plan) -> Self {
+        Self {
+            name: plan.workload.name.clone(),
+            namespace: None,
+            probe_timeout: plan.probe_timeout.map_or(PROBE_TIMEOUT, Timeout::duration),
+            container: plan.container.clone(),
+            attachments: false,
+            usage: true,
+        }
+    }
+
     /// Reads the StatefulSet with all related objects.
     pub(super) async fn read(
         &self,
@@ -91,9 +105,8 @@ impl PlanInput {
         probe_members(cluster, &request, &mut collected, &report_progress).await;
         drop(progress);
         if collected.snapshot.probes.iter().any(|probe| probe.obstacle == Some(Obstacle::Forbidden)) {
-            let message =
-                "nothing was changed: missing permission to create pods/exec, so the members cannot be queried";
-            return Err(Failure::new(FailureKind::Unreachable, message).hint(RBAC_HINT));
+            let message = "missing permission to create pods/exec, so the members cannot be queried";
+            return Err(Failure::unchanged(FailureKind::Unreachable, message).hint(RBAC_HINT));
         }
         Ok(collected)
     }
@@ -153,9 +166,8 @@ fn inferred_database(set: &Workload, sets: &[Workload]) -> Failure {
     let (namespace, database) = (&set.meta.namespace, set.database_name());
     let words: Vec<&dyn Display> =
         names.iter().map(|name| name as &dyn Display).chain([namespace as &dyn Display, &database]).collect();
-    let message =
-        format!("nothing was changed: only their members report that StatefulSets {} are one database", list(&names));
-    Failure::new(FailureKind::Refused, message)
+    let message = format!("only their members report that StatefulSets {} are one database", list(&names));
+    Failure::refused(message)
         .hint(format!("confirm that once: `{}`", kubectl(&template, &words)))
         .hint("if they are separate databases, give each its own value")
 }

@@ -126,8 +126,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     };
     let command = PromoteCommand { change: &change, input: &input, criteria: &criteria, request: &request };
     if let Some(to) = command.member_to_repair(&snapshot, &runs, requested.as_ref())? {
-        let changed =
-            || Failure::new(FailureKind::Refused, "nothing was changed: the roles have changed; run the command again");
+        let changed = || Failure::refused("the roles have changed; run the command again");
         let build_plan = async || {
             let snapshot = input.read(context, &cluster, &criteria).await?;
             let mut plan = command.plan_repair(&snapshot, &runs, &to)?.ok_or_else(changed)?;
@@ -153,23 +152,6 @@ pub(super) fn replacement_primary(situation: &Situation<'_>, primary: &PodName, 
         one.is_eligible() && one.row.node.as_ref().is_some_and(|candidate_node| candidate_node != node)
     };
     found.iter().find(elsewhere).map(|one| one.row.pod.clone())
-}
-
-/// Switches over from a primary that is about to be migrated. Like any promotion, it is shown, confirmed and recorded.
-///
-/// # Errors
-/// If the promotion is refused, stops or fails.
-pub(super) async fn switch_over(
-    change: &Change<'_>,
-    input: &PlanInput,
-    criteria: &Criteria,
-    workload: &Workload,
-    (from, to): (&PodName, &PodName),
-) -> Result<(), Failure> {
-    let request = default_switchover(from);
-    let command = PromoteCommand { change, input, criteria, request: &request };
-    let build_plan = async || command.plan(input.read(change.context, change.cluster, criteria).await?, to).await;
-    change.plan_and_run(WorkloadRef::of(workload), build_plan).await
 }
 
 /// Plans a promotion from a snapshot of the database.
@@ -261,7 +243,7 @@ impl PromoteCommand<'_> {
         journals: &Journals<'_>,
     ) -> Result<Option<Objection>, Failure> {
         let Some(run) = runs.abandoned_promotion() else { return Ok(None) };
-        let effects = plan.steps.iter().map(|step| &step.effect);
+        let effects = plan.steps().map(|step| &step.effect);
         let stored: Vec<_> = effects.filter(|effect| matches!(effect, Effect::ReplaceEndpoint { .. })).collect();
         self.change.check_scope(plan, &stored, run, journals).await
     }
@@ -319,7 +301,7 @@ impl PromoteCommand<'_> {
     async fn blocked_helper_pod(&self, plan: &Plan, snapshot: &Snapshot) -> Option<String> {
         let helper_of =
             |step: &'_ Step| if let Effect::RunHelperPod(helper) = &step.effect { Some(helper.clone()) } else { None };
-        let helper = plan.steps.iter().find_map(helper_of)?;
+        let helper = plan.steps().find_map(helper_of)?;
         let (port, to, from) = (helper.port?, &helper.input.pod, &helper.member);
         let labels = &snapshot.pods.iter().find(|pod| pod.meta.uid == to.uid)?.meta.labels;
         let namespace = &plan.workload.namespace;

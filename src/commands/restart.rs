@@ -11,12 +11,12 @@ use super::status::Size;
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, ClusterError, parse_duration};
 use crate::collect::{Diagnostics, Keep, read_diagnostics};
-use crate::execute::{Interrupt, PROBE_TIMEOUT};
+use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{Allow, ContainerState, Overrides, Phase, Pod, Revision, Snapshot, Workload, WorkloadName};
 use crate::phrase;
-use crate::plan::{Goal, Plan, RestartKind, Revert, RollingRestart, StorageChange, Timeout, WorkloadRef};
+use crate::plan::{Goal, Plan, RestartKind, Revert, RollingRestart, StorageChange, WorkloadRef};
 use crate::planner::{Restart, Situation, select_pods};
 
 /// How many lines of the log of a broken pod are shown, and how many changes of a template.
@@ -182,8 +182,8 @@ impl RollingArgs {
         let restart = Restart { rolling, overrides };
         let mut findings = broken_pods(cluster, &situation, &snapshot).await;
         findings.extend(changes.into_iter().map(|(text, _)| text));
-        let rolling = Rolling { change, input, criteria, restart, interrupt: &Interrupt::default() };
-        Box::pin(rolling.run(snapshot.clone(), findings, &mut journals)).await
+        let rolling = Rolling { change, input, criteria, restart };
+        Box::pin(rolling.run(snapshot.clone(), findings, &mut journals, &Interrupt::default())).await
     }
 }
 
@@ -199,24 +199,17 @@ pub(super) async fn resume(
     interrupt: &Interrupt,
 ) -> Result<(), Failure> {
     let change = &Change { unverified: plan.unverified, probe_timeout: plan.probe_timeout, ..*change };
-    let probe_timeout = plan.probe_timeout.map_or(PROBE_TIMEOUT, Timeout::duration);
+
     let name = rolling.storage.as_ref().map_or(&plan.workload.name, |storage| &storage.set).clone();
     if plan.statefulsets().all(|set| set.name != name) {
         return Err(Failure::new(FailureKind::Refused, format!("run {} refers to another database", plan.id)));
     }
-    let input = &PlanInput {
-        name,
-        namespace: None,
-        probe_timeout,
-        container: plan.container.clone(),
-        attachments: false,
-        usage: true,
-    };
+    let input = &PlanInput { name, ..PlanInput::of(plan) };
     let criteria = &Criteria { max_lag_bytes: plan.max_lag_bytes, engine: Some(plan.engine.clone()) };
     let words = plan.accepted.iter().filter_map(|one| one.rule.allow()).chain(further_overrides.iter().copied());
     let restart = Restart { rolling: rolling.clone(), overrides: Overrides::Given(words.collect()) };
     let snapshot = input.read(change.context, change.cluster, criteria).await?;
-    Box::pin(Rolling { change, input, criteria, restart, interrupt }.run(snapshot, Vec::new(), journals)).await
+    Box::pin(Rolling { change, input, criteria, restart }.run(snapshot, Vec::new(), journals, interrupt)).await
 }
 
 async fn read_revisions(cluster: &Cluster, sets: &[WorkloadRef]) -> Revisions {

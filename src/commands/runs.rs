@@ -3,8 +3,10 @@
 use super::Context;
 use super::change::{Change, ChangeArgs};
 use super::journal_args::{JournalArgs, journal_failure, resume_hint, warn_unreadable_journals};
+use super::migrate::Migrations;
 use super::namespace_args::parse_names;
 use super::plan_input::find_database;
+use super::plan_input::find_workload;
 use crate::cluster::Cluster;
 use crate::collect::read_statefulsets;
 use crate::execute::Interrupt;
@@ -13,6 +15,7 @@ use crate::journal::{self, JournalLocation, Journals, StoredRun, StoredRuns};
 use crate::model::Rule;
 use crate::phrase::{self, kubectl};
 use crate::plan::{Goal, Run, RunStatus, Stage, VolumeChoice, WorkloadRef};
+use crate::plan::{Plan, Sequence};
 use crate::ui::{Ui, Written};
 use crate::view::plan::{self, Detail};
 use crate::view::{Layout, Screen, history};
@@ -110,7 +113,7 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
         snapshot: false,
     };
     let mut journals = open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
-    // A rolling restart can also stop between two of its runs.
+    // A sequence can also stop between two of its runs.
     let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
     let latest = found.readable().next_back().filter(|_| found.unfinished().is_none());
     let paused = latest.filter(|run| run.plan.part_of.is_some() && !matches!(run.status(), RunStatus::Undone { .. }));
@@ -128,36 +131,57 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
         run = select_run(&context.ui, &mut journals, None, "continued", Run::is_unfinished).await?;
         change.require_named(&run, false, &journals)?;
     }
-    let image = run.plan.part_of.as_ref().and_then(|rolling| rolling.storage.as_ref()?.copy.image.as_ref());
     let is_trusted = journals.is_own(&run) || allow.overrides().allows(Rule::Journal);
     let interrupt = &Interrupt::default();
     if run.is_unfinished() {
         Box::pin(change.resume(&run, (&allow.overrides(), args.volume), &journals, interrupt)).await?;
     }
     let continues = !run.is_unfinished() || change.applies_changes() && !matches!(run.plan.goal, Goal::Undo { .. });
-    match run.plan.part_of.as_ref().filter(|_| continues) {
-        Some(_) if image.is_some() && !is_trusted => {
-            let message =
-                format!("run {} was not recorded on this machine, and names an image for the copy pods", run.plan.id);
-            Err(Failure::new(FailureKind::Refused, message)
-                .hint("repeat the `migrate` command for the remaining members"))
+    let Some(sequence) = run.plan.part_of.as_ref().filter(|_| continues) else {
+        if run.plan.goal == Goal::Snapshot && change.applies_changes() {
+            return Err(Failure::new(
+                FailureKind::Stopped,
+                "the snapshots are ready, but the change itself has not started",
+            )
+            .hint("repeat its command, without --snapshot"));
         }
-        Some(rolling) => {
-            let resume = resume_hint(&journals.workload, journals.location);
-            let hint =
-                format!("the {} is only partly done; before any other change, you can {resume}", rolling.kind.noun());
-            let result =
-                Box::pin(super::restart::resume(&change, (&run.plan, rolling), &allow.allow, &mut journals, interrupt))
-                    .await;
-            // A refusal has its own way out in its details.
-            let is_declined = |failure: &Failure| failure.kind == FailureKind::Refused && failure.details.is_empty();
-            result.map_err(|failure| if is_declined(&failure) { failure.hint(hint) } else { failure })
+        return Ok(());
+    };
+    if let Some(part) = sequence.foreign_part().filter(|_| !is_trusted) {
+        let message = format!("run {} was not recorded on this machine, and names {part}", run.plan.id);
+        return Err(
+            Failure::new(FailureKind::Refused, message).hint("repeat the `migrate` command for the remaining members")
+        );
+    }
+    let resume = resume_hint(&journals.workload, journals.location);
+    let hint = format!("the {} is only partly done; before any other change, you can {resume}", sequence.noun());
+    let result = Box::pin(continue_sequence(&change, (&run.plan, sequence), &allow, &mut journals, interrupt)).await;
+    // A refusal has its own way out in its details.
+    let is_declined = |failure: &Failure| failure.kind == FailureKind::Refused && failure.objections.is_empty();
+    result.map_err(|failure| if is_declined(&failure) { failure.hint(hint) } else { failure })
+}
+
+/// Starts the command again that a run is a part of, for what remains after that run.
+async fn continue_sequence(
+    change: &Change<'_>,
+    (plan, sequence): (&Plan, &Sequence),
+    allow: &super::AllowArgs,
+    journals: &mut Journals<'_>,
+    interrupt: &Interrupt,
+) -> Result<(), Failure> {
+    let workload = async || find_workload(&plan.workload.name, change.context, change.cluster).await;
+    let migrations = |options| Migrations::resumed(change, plan, options, allow.overrides());
+    match sequence {
+        Sequence::Rolling(rolling) => {
+            Box::pin(super::restart::resume(change, (plan, rolling), &allow.allow, journals, interrupt)).await
         }
-        None if run.plan.goal == Goal::Snapshot && change.applies_changes() => {
-            Err(Failure::new(FailureKind::Stopped, "the snapshots are ready, but the change itself has not started")
-                .hint("repeat its command, without --snapshot"))
+        Sequence::Migration { pod, options } => {
+            Box::pin(migrations(Some(options)).migrate(&workload().await?, pod, interrupt)).await
         }
-        None => Ok(()),
+        Sequence::Evacuation(rest) => {
+            Box::pin(migrations(Some(&rest.options)).resume_evacuation(plan, rest, interrupt)).await
+        }
+        Sequence::Cleanup => Box::pin(migrations(None).finish_all(&workload().await?, interrupt)).await,
     }
 }
 
@@ -188,18 +212,15 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
         |run: &Run| !matches!(run.plan.goal, Goal::Undo { .. }) && !matches!(run.status(), RunStatus::Undone { .. });
     let run = select_run(&context.ui, &mut journals, args.run.as_deref(), "undone", is_in_effect).await?;
     if current.iter().all(|set| set.meta.uid != run.plan.workload.uid) {
-        let message = format!(
-            "nothing was changed: \"{}\" cannot be undone, because the StatefulSet was recreated",
-            run.plan.goal
-        );
+        let message = format!("\"{}\" cannot be undone, because the StatefulSet was recreated", run.plan.goal);
         let hint = if run.is_unfinished() {
             resume_hint(&journals.workload, journals.location)
         } else {
             "`migrate` with --size or --storage-class copies the data back to volumes as before".to_owned()
         };
-        return Err(Failure::new(FailureKind::Refused, message).hint(hint));
+        return Err(Failure::refused(message).hint(hint));
     }
-    if run.is_closed() && !run.is_restart_without_leftovers() {
+    if run.is_closed() && !run.has_nothing_to_revert() {
         return Err(Failure::new(
             FailureKind::Usage,
             format!("run {} was abandoned, and cannot be undone", run.plan.id),

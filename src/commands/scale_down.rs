@@ -103,8 +103,8 @@ fn build_plan(
     let situation = input.situation(snapshot, criteria)?;
     let replicas = situation.replicas();
     if replicas <= request.to {
-        let message = format!("nothing was changed: another user or controller set replicas to {replicas}");
-        return Err(Failure::new(FailureKind::Refused, message));
+        let message = format!("another user or controller set replicas to {replicas}");
+        return Err(Failure::refused(message));
     }
     let now = (change.context.now)();
     scale_down(&situation, request, run_id(now), now).map_err(|refusal| change.refusal_failure(&refusal))
@@ -113,10 +113,9 @@ fn build_plan(
 /// The new number of replicas; `None` if the StatefulSet has it already.
 fn desired_replicas(args: &Args, now: u32) -> Result<Option<u32>, Failure> {
     if let Some(expected) = args.current_replicas.filter(|expected| *expected != now) {
-        return Err(Failure::new(
-            FailureKind::Refused,
-            format!("nothing was changed: the StatefulSet has {now} replicas, not {expected} (--current-replicas)"),
-        ));
+        return Err(Failure::refused(format!(
+            "the StatefulSet has {now} replicas, not {expected} (--current-replicas)"
+        )));
     }
     let to = match (args.replicas, args.by) {
         (Some(to), _) => to,

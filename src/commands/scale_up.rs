@@ -85,8 +85,8 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         let snapshot = input.read(context, &cluster, &criteria).await?;
         let replicas = input.situation(&snapshot, &criteria)?.replicas();
         if replicas >= to {
-            let message = format!("nothing was changed: another user or controller set replicas to {replicas}");
-            return Err(Failure::new(FailureKind::Refused, message));
+            let message = format!("another user or controller set replicas to {replicas}");
+            return Err(Failure::refused(message));
         }
         // Read after the snapshot: if the template changes in between, the revision in the plan is outdated and stops the run.
         let launch_settings = match &server {

@@ -116,17 +116,13 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
         planned: last_attempt,
         down_since: None,
     };
-    let (mut index, mut is_repeating, outdated_copy) = (0, false, outdated_live_copy(run));
-    while let Some(step) = approved.plan().steps.get(index) {
+    let (mut index, mut is_repeating) = (0, false);
+    while let Some(step) = approved.plan().step(index) {
         let batch = batch_starting_at(run, index);
         let next = batch.as_ref().map_or(index, |batch| *batch.end()) + 1;
         let outcome = match (batch, run.progress(index)) {
             (Some(batch), _) => execution.run_batch(batch).await.map(|()| Next::Following),
-            (None, Progress::Done)
-                if !is_repeating && Some(index) != outdated_copy && !is_pending_redirect(run, step) =>
-            {
-                Ok(Next::Following)
-            }
+            (None, Progress::Done) if !is_repeating && !run.is_outdated(step) => Ok(Next::Following),
             (None, progress) => execution.run_step(index, step, &progress).await,
         };
         match outcome {
@@ -135,27 +131,14 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
             Err(stop) => return Err(execution.record_stop(stop).await),
         }
     }
-    let last = approved.plan().steps.len();
+    let last = approved.plan().step_count();
     execution.write(last, vec![JournalEvent::Finished]).await
-}
-
-/// The copy of a member that has kept running while its migration was interrupted: the changes since then may not fit into the downtime.
-fn outdated_live_copy(run: &Run) -> Option<usize> {
-    let is_evicted = run.progress(run.plan.write_pause?.first) != Progress::Waiting;
-    run.plan.stage(Stage::Copy).map(|(step, _)| step).filter(|_| !is_evicted)
-}
-
-/// Whether a step redirects clients, and the plan repeats it only once a node is back. `kubectl apply` may revert it long before that.
-fn is_pending_redirect(run: &Run, step: &Step) -> bool {
-    let mut later = run.plan.steps.iter().enumerate().skip(run.plan.can_wait_from.unwrap_or(usize::MAX));
-    step.effect.redirects_clients()
-        && later.any(|(index, other)| other == step && run.progress(index) == Progress::Waiting)
 }
 
 /// The batch that starts at this step. `None` if any of its steps has started: they then resume one by one.
 fn batch_starting_at(run: &Run, index: usize) -> Option<RangeInclusive<usize>> {
-    let pause = run.plan.write_pause.filter(|pause| pause.batch_from == Some(index) && pause.last > index)?;
-    let batch = index..=pause.last;
+    let batch =
+        run.plan.span(|phase| phase.is_batch).filter(|batch| *batch.start() == index && *batch.end() > index)?;
     batch.clone().all(|index| run.progress(index) == Progress::Waiting).then_some(batch)
 }
 
@@ -193,7 +176,7 @@ enum Applied {
 impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     async fn run_step(&mut self, index: usize, step: &Step, progress: &Progress) -> Result<Next, StopReason> {
         let started = Instant::now();
-        if self.plan.write_pause.is_some_and(|pause| pause.limit.is_some() && pause.first < index) {
+        if self.plan.max_downtime.is_some() && self.plan.downtime().is_some_and(|steps| *steps.start() < index) {
             self.down_since.get_or_insert_with(Stopwatch::start);
         }
         self.wait_reason.clear();
@@ -215,11 +198,14 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     async fn run_batch(&mut self, batch: RangeInclusive<usize>) -> Result<(), StopReason> {
         let started = Instant::now();
         let (first, last, plan) = (*batch.start(), *batch.end(), self.plan);
-        let steps = |range: Range<usize>| plan.steps.get(range).unwrap_or_default();
-        let all =
-            |checks: fn(&Step) -> &[Check]| steps(first..last + 1).iter().flat_map(checks).cloned().collect::<Vec<_>>();
+        let steps = |range: Range<usize>| plan.steps().take(range.end).skip(range.start);
+        let all = |checks: fn(&Step) -> &[Check]| steps(first..last + 1).flat_map(checks).cloned().collect::<Vec<_>>();
         // The promotion is journaled only once the steps before it have succeeded: until then, an undo does not need the candidate.
-        let promotion = plan.promotion_begins_at().filter(|step| batch.contains(step)).unwrap_or(first);
+        // Commands that coordinate it start before the other steps of their batch.
+        let is_sent_in_order =
+            |index: &usize| plan.step(*index).is_some_and(|step| !matches!(step.effect, Effect::Coordinate { .. }));
+        let promotion =
+            plan.point_of_no_return().filter(|step| batch.contains(step)).filter(is_sent_in_order).unwrap_or(first);
         let mut requires = all(|step| &step.requires);
         self.wait_reason.clear();
         for part in [first..promotion, promotion..last + 1].into_iter().filter(|part| !part.is_empty()) {
@@ -233,7 +219,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             if part.len() > 1 {
                 (self.options.report)(Event::Started { step: part.end - 1 });
             }
-            let effects: Vec<&Effect> = steps(part.clone()).iter().map(|step| &step.effect).collect();
+            let effects: Vec<&Effect> = steps(part.clone()).map(|step| &step.effect).collect();
             match self.send(&Wait::start(plan, part.end - 1, "sending the requests"), &effects).await? {
                 Ok(()) => {
                     self.last_attempt = self.last_attempt.filter(|checked| checked.elapsed() <= MAX_BATCH_CHECK_AGE);
@@ -308,7 +294,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         mut began: Vec<JournalEvent>,
     ) -> Result<Applied, StopReason> {
         let wait = Wait::start(self.plan, last, "the API server responds too slowly");
-        let invariants = planner::invariants(self.plan, first);
+        let invariants = self.plan.invariants(first);
         let are_read_anyway = RequiredReads::of(requires).runs_probes();
         loop {
             let checks_all = self.is_stale() || are_read_anyway || invariants.is_empty();
@@ -340,7 +326,9 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 
     /// Nobody has watched the failed primary while this run was interrupted or suspended.
     fn stop_if_data_loss_is_outdated(&self, step: usize) -> Result<(), StopReason> {
-        if self.plan.unfenced_promotion() == Some(step) && self.planned.is_none_or(Stopwatch::was_suspended) {
+        if self.plan.phase_of(step).is_some_and(|phase| phase.must_be_watched)
+            && self.planned.is_none_or(Stopwatch::was_suspended)
+        {
             return Err(StopReason::Failed { step, why: OUTDATED_DATA_LOSS.to_owned() });
         }
         Ok(())
@@ -354,7 +342,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     /// The checks of all roles and of the candidate, if a person has had the time to change them.
     fn overdue_checks(&self, index: usize) -> Vec<Check> {
         let is_due = self.roles_checked.is_none_or(|stopwatch| stopwatch.elapsed() > ROLES_KNOWN_FOR.unsigned_abs());
-        if is_due { planner::invariants_after_absence(self.plan, index) } else { Vec::new() }
+        self.plan.phase_of(index).filter(|_| is_due).map(|phase| phase.holds_after_absence.clone()).unwrap_or_default()
     }
 
     /// Sends the effect until it is applied or refused.
@@ -466,7 +454,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 /// # Errors
 /// If the cluster cannot be read.
 pub async fn first_step_blocker(plan: &Plan, target: &impl ExecutionTarget) -> Result<Option<Objection>, ClusterError> {
-    let Some(first) = plan.steps.first() else { return Ok(None) };
+    let Some(first) = plan.step(0) else { return Ok(None) };
     let evaluate = async |checks: &[Check]| {
         Ok::<_, ClusterError>(planner::judge(checks, plan, &target.observe(RequiredReads::of(checks)).await?))
     };

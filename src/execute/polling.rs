@@ -85,7 +85,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             };
             // A run whose new primary does not respond has not achieved its goal.
             let mut primary = checks.iter().filter(|check| matches!(check, Check::Primary { .. }));
-            wait.can_be_pending = self.plan.can_wait_from == Some(index)
+            wait.can_be_pending = self.plan.first_pending_step() == Some(index)
                 && verdict.is(ObjectionKind::Transient)
                 && observed
                     .as_ref()
@@ -149,16 +149,13 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 
     /// Whether writes are paused during this step.
     fn is_in_write_pause(&self, index: usize) -> bool {
-        self.plan.write_pause.is_some_and(|pause| (pause.first..=pause.last).contains(&index))
+        self.plan.downtime().is_some_and(|steps| steps.contains(&index))
     }
 
     /// The limit of the downtime, if this step counts towards it. After the point of no return, an undo could lose data.
     pub(super) fn downtime_limit(&self, index: usize) -> Option<Duration> {
-        let pause = self.plan.write_pause?;
-        pause
-            .limit
-            .filter(|_| pause.first < index && Some(index) <= self.plan.point_of_no_return())
-            .map(Timeout::duration)
+        let counts = *self.plan.downtime()?.start() < index && Some(index) <= self.plan.point_of_no_return();
+        self.plan.max_downtime.filter(|_| counts).map(Timeout::duration)
     }
 
     pub(super) fn stop_if_timed_out(&self, wait: &Wait) -> Result<(), StopReason> {
@@ -183,7 +180,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 
     /// After the point of no return, the limit of the downtime is only reported.
     fn overdue_note(&self, index: usize) -> Option<String> {
-        let limit = self.plan.write_pause.filter(|_| self.is_in_write_pause(index))?.limit?.duration();
+        let limit = self.plan.max_downtime.filter(|_| self.is_in_write_pause(index))?.duration();
         let note =
             format!("; down for more than {} s (--max-downtime), but an undo could lose writes now", limit.as_secs());
         self.down_since.filter(|since| since.elapsed() >= limit).map(|_| note)
@@ -230,8 +227,8 @@ impl Wait {
     /// Starts a wait.
     pub(super) fn start(plan: &Plan, step: usize, why: &str) -> Self {
         // Writing the `Finished` event counts as part of the last step.
-        let step = step.min(plan.steps.len().saturating_sub(1));
-        let timeout = plan.steps.get(step).map(|step| step.timeout.duration()).unwrap_or_default();
+        let step = step.min(plan.step_count().saturating_sub(1));
+        let timeout = plan.step(step).map(|step| step.timeout.duration()).unwrap_or_default();
         Self { can_be_pending: false, step, why: why.to_owned(), timeout, started: Instant::now(), progress: None }
     }
 

@@ -67,6 +67,12 @@ impl Journals<'_> {
         self.include([previous]);
     }
 
+    /// Turns to the database of a plan, and to the StatefulSet whose journal it writes.
+    pub fn switch_to(&mut self, plan: &Plan) {
+        self.workload = plan.workload.clone();
+        self.others.clone_from(&plan.others);
+    }
+
     /// The permissions that are needed to keep a journal.
     pub fn permissions(&self) -> Vec<Permission> {
         if self.location == JournalLocation::Local {
@@ -323,14 +329,14 @@ impl Journals<'_> {
         let Some(stored) = found.unfinished() else {
             let promotion = found.abandoned_promotion().map(|run| {
                 let promoted = run.plan.point_of_no_return().is_none() || run.has_started_point_of_no_return();
-                (run, RunState::Abandoned { needs_fence: promoted || run.stale_primary_risk().is_some() })
+                (run, RunState::Abandoned { needs_fence: promoted || run.undo_violates(crate::model::Rule::StaleData) })
             });
             let latest = found.readable().rfind(|run| {
                 !matches!(run.plan.goal, Goal::Undo { .. } | Goal::Snapshot)
                     && !matches!(run.status(), RunStatus::Undone { .. })
             });
             let migration =
-                latest.filter(|run| run.status() == RunStatus::Abandoned && planner::restored_primary(run).is_some());
+                latest.filter(|run| run.status() == RunStatus::Abandoned && run.restored_primary().is_some());
             let eviction = migration
                 .filter(|run| matches!(run.plan.goal, Goal::Migrate { .. }))
                 .map(|run| (run, RunState::PrimaryEvicted));
@@ -354,7 +360,7 @@ impl Journals<'_> {
         };
         let state = if run.status() == RunStatus::Open && self.lock_conflict(stored).await.is_some() {
             RunState::Running
-        } else if run.is_before_switchover() || run.is_before_fencing() {
+        } else if run.on_interruption() != crate::plan::OnInterruption::Resume {
             RunState::NeedsUndo
         } else {
             planner::migration_state(run, snapshot).unwrap_or(RunState::NeedsResume)

@@ -184,7 +184,7 @@ impl FromIterator<Objection> for Verdict {
 }
 
 /// An objection that a plan shows as overridden.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Accepted {
     pub rule: Rule,
     #[serde(default, skip_serializing_if = "Option::is_none")]

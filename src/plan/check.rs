@@ -72,6 +72,8 @@ pub enum Check {
     Exist { pods: Vec<PodName> },
     /// The pod with this uid no longer exists; a new one may have its name.
     PodGone { pod: ObjectRef },
+    /// Like `PodGone`, for a plan that needs the confirmation of the kubelet: it fails once the node is not ready.
+    PodStopped { pod: ObjectRef },
     /// It is safe to remove the pod of the highest ordinal. Evaluates all safety checks again.
     SafeToRemove {
         /// The pod to be removed.
@@ -292,7 +294,7 @@ impl std::fmt::Display for Check {
                 let names: Vec<&str> = pods.iter().map(PodName::as_str).collect();
                 write!(f, "{} {}", names.join(", "), if names.len() == 1 { "has a pod" } else { "have pods" })
             }
-            Self::PodGone { pod } => write!(f, "pod/{} is deleted", pod.name),
+            Self::PodGone { pod } | Self::PodStopped { pod } => write!(f, "pod/{} is deleted", pod.name),
             Self::SafeToRemove { pod } => write!(f, "{pod} is safe to remove"),
             Self::SafeToAdd { pod, .. } => write!(f, "{pod} is safe to add"),
             Self::InSync { pod } => write!(f, "{pod} is in sync"),

@@ -73,7 +73,7 @@ fn replaced_objects(before: &Plan, now: &Plan) -> Vec<String> {
 /// Collects all objects in the steps of a plan with their uids: `pod/db-2`.
 fn uids_by_name(plan: &Plan) -> BTreeMap<String, String> {
     let mut uids = BTreeMap::new();
-    for step in &plan.steps {
+    for step in plan.steps() {
         collect(&serde_json::to_value(step).unwrap_or_default(), &mut uids);
     }
     uids
@@ -109,8 +109,8 @@ fn resource(kind: &str) -> &str {
 fn diff_steps(before: &Plan, now: &Plan, report_uid_changes: bool) -> Vec<Difference> {
     let same = |one: &Step, other: &Step| one.effect.to_string() == other.effect.to_string();
     let mut found = Vec::new();
-    for old in &before.steps {
-        match now.steps.iter().find(|new| same(old, new)) {
+    for old in before.steps() {
+        match now.steps().find(|new| same(old, new)) {
             None => found.push(Difference::new(ChangeKind::Gone, format!("step \"{}\"", old.effect))),
             Some(new) if old != new => {
                 let changes = describe_step_changes(old, new);
@@ -127,7 +127,7 @@ fn diff_steps(before: &Plan, now: &Plan, report_uid_changes: bool) -> Vec<Differ
             Some(_) => {}
         }
     }
-    let new = now.steps.iter().filter(|new| !before.steps.iter().any(|old| same(old, new)));
+    let new = now.steps().filter(|new| !before.steps().any(|old| same(old, new)));
     found.extend(new.map(|step| Difference::new(ChangeKind::New, format!("step \"{}\"", step.effect))));
     found
 }
@@ -207,15 +207,15 @@ mod tests {
             volume: None,
             summary: String::new(),
             confirmations: Vec::new(),
-            write_pause: None,
+            max_downtime: None,
             failed_at: None,
+            cleanup_notes: Vec::new(),
             interim_notes: Vec::new(),
             unreachable: Vec::new(),
-            can_wait_from: None,
             part_of: None,
             claims: Vec::new(),
             notes: notes.iter().map(|note| (*note).to_owned()).collect(),
-            steps,
+            phases: vec![crate::plan::Phase::of(steps)],
         }
     }
 

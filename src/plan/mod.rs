@@ -1,9 +1,10 @@
 //! The data model of every change: plans, steps, checks, effects, and the journal of a run.
 //!
 //! ```text
-//! Plan = Step, Step, ...          a value: shown, compared, stored and executed as it is
-//! Step = requires -> effect -> ensures, with an undo and a timeout
-//! Run  = Plan + Entries           the content of the journal: the progress of a plan
+//! Plan  = Phase, Phase, ...        a value: shown, compared, stored and executed as it is
+//! Phase = Step, Step, ...          with what they rely on, and what follows if they fail or are undone
+//! Step  = requires -> effect -> ensures, with an undo and a timeout
+//! Run   = Plan + Entries           the content of the journal: the progress of a plan
 //! ```
 //!
 //! This module does no I/O. The same value is printed by a dry run, approved by a person, stored in the journal and executed: there is
@@ -15,11 +16,13 @@ mod effect;
 mod event;
 mod operation;
 mod permission;
+mod phase;
 mod reads;
 mod relocation;
 mod resize;
 mod restart;
 mod run;
+mod sequence;
 mod step;
 
 use jiff::Timestamp;
@@ -35,13 +38,15 @@ pub use effect::{AppliedWhen, Effect, EndpointTarget, HELPER_INPUT, HelperPod, P
 pub use event::{Amount, Event};
 pub use operation::Operation;
 pub use permission::Permission;
+pub use phase::{OnFailure, OnInterruption, Outage, Phase, UndoRules};
 pub use reads::RequiredReads;
-pub use relocation::{NewVolume, RelocatedClaim, Relocation, RelocationNode, Stage, VolumeChoice};
+pub use relocation::{NewVolume, RelocatedClaim, Relocation, RelocationNode, Stage, Strategy, VolumeChoice};
 pub use resize::{
     CopyOptions, RecreateStage, Recreation, ResizeCheck, ResizeEffect, Resized, Resources, StorageChange, VolumeChange,
 };
 pub use restart::{PlannedState, RestartCheck, RestartKind, Revert, RollingRestart};
 pub use run::{JournalEntry, JournalEvent, Progress, ROLES_KNOWN_FOR, Run, RunStatus, Unreadable};
+pub use sequence::{Evacuation, MigrateOptions, Sequence};
 pub use step::{Reversal, Step, Timeout, Undo, When};
 
 /// The version of the stored format. Journals of other versions are refused.
@@ -191,32 +196,6 @@ pub struct Confirmation {
     pub word: String,
 }
 
-/// A range of steps, both ends included.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WritePause {
-    /// The step that stops writes.
-    pub first: usize,
-    /// The step after which writes resume.
-    pub last: usize,
-    /// The first of the steps that are checked in advance, recorded in the journal together, and sent without checks in between; `None` if
-    /// each step waits for the one before.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub batch_from: Option<usize>,
-    /// How many further steps commits wait for synchronous replicas.
-    #[serde(default)]
-    pub blocked_steps: usize,
-    /// The longest time from the end of the first step to the end of the point of no return. After it, the run is undone.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub limit: Option<Timeout>,
-}
-
-impl WritePause {
-    /// The step after which commits succeed.
-    pub fn end(self) -> usize {
-        self.last.saturating_add(self.blocked_steps)
-    }
-}
-
 /// All steps of a change, in order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -256,37 +235,37 @@ pub struct Plan {
     pub summary: String,
     /// Notes for people: which PVCs are kept, what cannot be undone.
     pub notes: Vec<String>,
+    /// Those of the notes that matter only after the run.
+    #[serde(skip)]
+    pub cleanup_notes: Vec<String>,
     /// Notes that apply only until the run has finished.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub interim_notes: Vec<String>,
     /// The words to type at the prompt. `--yes` with the corresponding flags replaces them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub confirmations: Vec<Confirmation>,
-    /// The steps during which nothing accepts writes, or during which a migrated member is down.
+    /// The longest time from the end of the first step of the downtime to the end of the point of no return. After it, the run is undone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub write_pause: Option<WritePause>,
+    pub max_downtime: Option<Timeout>,
     /// In a failover: since when the failed primary or its node is not ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_at: Option<Timestamp>,
     /// In a failover: the replicas that did not respond, or had diverged. The checks of the engine leave them out while that lasts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unreachable: Vec<PodName>,
-    /// The first step that may wait for a node that is down: the earlier steps achieve the goal. It is the number of steps if none has to wait.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub can_wait_from: Option<usize>,
     /// The PVCs of the members. They identify a member whose pod was replaced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub claims: Vec<ObjectRef>,
-    /// The rolling restart that continues after this run.
+    /// What continues after this run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub part_of: Option<RollingRestart>,
-    pub steps: Vec<Step>,
+    pub part_of: Option<Sequence>,
+    pub phases: Vec<Phase>,
 }
 
 impl Plan {
     /// Finds the step with a stage of a migration.
     pub fn stage(&self, stage: Stage) -> Option<(usize, &Relocation)> {
-        self.steps.iter().enumerate().find_map(|(index, step)| {
+        self.steps().enumerate().find_map(|(index, step)| {
             let Effect::Relocate { stage: found, relocation } = &step.effect else { return None };
             (*found == stage).then_some((index, relocation.as_ref()))
         })
@@ -302,9 +281,14 @@ impl Plan {
         if let Goal::Undo { of } = &self.goal { of } else { &self.id }
     }
 
+    /// The rolling restart that it is a part of.
+    pub fn rolling(&self) -> Option<&RollingRestart> {
+        if let Some(Sequence::Rolling(rolling)) = &self.part_of { Some(rolling) } else { None }
+    }
+
     /// Whether it deletes the pod of a member.
     pub fn deletes_pod(&self, member: &PodName) -> bool {
-        self.steps.iter().any(|step| matches!(&step.effect, Effect::DeletePod { pod, .. } if pod.name == member.0))
+        self.steps().any(|step| matches!(&step.effect, Effect::DeletePod { pod, .. } if pod.name == member.0))
     }
 
     /// Whether it replaces its StatefulSet with one that has another uid.
@@ -312,24 +296,24 @@ impl Plan {
         self.goal == Goal::Resize(Resized::Template)
     }
 
-    /// Creates another plan for the same database, with the same settings.
-    pub fn sibling(&self, id: RunId, goal: Goal, steps: Vec<Step>) -> Self {
+    /// Creates an empty plan for the same database, with the same settings.
+    pub fn sibling(&self, id: RunId, goal: Goal) -> Self {
         Self {
             format: FORMAT,
             id,
             goal,
-            steps,
+            phases: Vec::new(),
             accepted: Vec::new(),
             unverified: false,
             volume: None,
             summary: String::new(),
             notes: Vec::new(),
             confirmations: Vec::new(),
-            write_pause: None,
+            max_downtime: None,
             failed_at: None,
+            cleanup_notes: Vec::new(),
             interim_notes: Vec::new(),
             unreachable: Vec::new(),
-            can_wait_from: None,
             part_of: None,
             ..self.clone()
         }
@@ -345,34 +329,10 @@ impl Plan {
         Overrides::Shown(self.accepted.clone())
     }
 
-    /// Whether it replaces a primary that does not respond.
-    pub fn is_failover(&self) -> bool {
-        matches!(self.goal, Goal::Promote { failover: true, .. })
-    }
-
-    /// If it is a failover without a fence, returns the step that promotes. The failed primary may return and accept writes at any time.
-    pub fn unfenced_promotion(&self) -> Option<usize> {
-        let has_fence = self.steps.iter().any(|step| matches!(step.effect, Effect::Fence { .. }));
-        self.point_of_no_return().filter(|_| self.is_failover() && !has_fence)
-    }
-
-    /// The index of the step after which nothing can be undone.
-    pub fn point_of_no_return(&self) -> Option<usize> {
-        self.steps.iter().position(|step| matches!(step.undo, Undo::PointOfNoReturn { .. }))
-    }
-
-    /// In a switchover: the first step that is journaled together with the promotion. Commands that coordinate it start before the other
-    /// steps of their batch.
-    pub fn promotion_begins_at(&self) -> Option<usize> {
-        let promotion = self.point_of_no_return()?;
-        let is_coordinated = matches!(self.steps.get(promotion)?.effect, Effect::Coordinate { .. });
-        self.write_pause?.batch_from.filter(|_| is_coordinated).or(Some(promotion))
-    }
-
     /// Whether another plan makes the same changes to the same StatefulSet. Notes may differ: they mention sessions, for example.
     pub fn is_equivalent(&self, other: &Self) -> bool {
         let same = |one: &Self| {
-            let mut steps = one.steps.clone();
+            let mut steps: Vec<Step> = one.steps().cloned().collect();
             for check in steps.iter_mut().flat_map(|step| step.requires.iter_mut().chain(&mut step.ensures)) {
                 if let Check::Engine(check) = check {
                     check.params.remove(EngineCheck::MINIMUM);

@@ -41,7 +41,9 @@ impl Check {
             Self::Ready { .. } | Self::Exist { .. } | Self::NotScheduled { .. } => {
                 RequiredReads { pods: true, ..nothing }
             }
-            Self::PodGone { .. } | Self::Evicted { .. } => RequiredReads { pods: true, nodes: true, ..nothing },
+            Self::PodGone { .. } | Self::PodStopped { .. } | Self::Evicted { .. } => {
+                RequiredReads { pods: true, nodes: true, ..nothing }
+            }
             Self::Selects { .. } | Self::NoWritesRouted { .. } => RequiredReads { services: true, ..nothing },
             Self::Addressed { .. } => RequiredReads { pods: true, endpoints: true, ..nothing },
             Self::VolumeReachable { .. } => RequiredReads { volumes: true, every_node: true, ..nothing },

@@ -5,6 +5,21 @@ use serde::{Deserialize, Serialize};
 use super::{ObjectRef, Permission, RunId};
 use crate::model::{ContainerName, NodeName, PodName, RELOCATION_TAINT, copy_claim_name};
 
+/// How the volumes of a member are migrated.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "camelCase")]
+pub enum Strategy {
+    /// Copy volumes that are pinned to a node, reattach the others
+    #[default]
+    Auto,
+    /// Detach all volumes from the old node and attach them to the new one
+    Reattach,
+    /// Copy all volumes
+    Copy,
+    /// Start with empty volumes and resync from the other members, if the engine supports it
+    Rebuild,
+}
+
 /// The volume on which a migrated member continues, after it may have written to more than one. The others are retained.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, strum::Display, clap::ValueEnum)]
 #[serde(rename_all = "camelCase")]

@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, FORMAT, Goal, Plan, Resized, RunId, Stage, Step, Undo};
+use super::{Effect, FORMAT, Goal, OnFailure, OnInterruption, Plan, ResizeEffect, RunId, Stage, Step, Undo, UndoRules};
 use crate::model::{PodName, Rule};
 use crate::phrase::count;
 
@@ -144,7 +144,7 @@ impl Run {
         let plan: Plan = serde_json::from_value(value).map_err(broken)?;
         let entries: Vec<JournalEntry> =
             entries.lines().map(serde_json::from_str).collect::<Result<_, _>>().map_err(broken)?;
-        if entries.iter().filter_map(|entry| entry.event.step()).any(|step| step > plan.steps.len()) {
+        if entries.iter().filter_map(|entry| entry.event.step()).any(|step| step > plan.step_count()) {
             return Err(Unreadable::Broken("an entry refers to a step that does not exist".to_owned()));
         }
         Ok(Self { plan, entries })
@@ -197,7 +197,7 @@ impl Run {
 
     /// Describes its purpose and its state, if it can be resumed: "promote db-0 -> db-1 stopped at step 3 of 8: timed out".
     pub fn unfinished_summary(&self) -> Option<String> {
-        let (goal, steps) = (&self.plan.goal, self.plan.steps.len());
+        let (goal, steps) = (&self.plan.goal, self.plan.step_count());
         match self.status() {
             RunStatus::Open => Some(format!("{goal}, {}/{steps} steps done", self.steps_done())),
             RunStatus::Stopped { step, why } => Some(format!("{goal} stopped at step {} of {steps}: {why}", step + 1)),
@@ -217,7 +217,7 @@ impl Run {
 
     /// If the run has passed its point of no return, returns the reason why it cannot be undone.
     pub fn irreversible_reason(&self) -> Option<&str> {
-        self.plan.steps.iter().enumerate().find_map(|(at, step)| match &step.undo {
+        self.plan.steps().enumerate().find_map(|(at, step)| match &step.undo {
             Undo::PointOfNoReturn { why, .. } if self.progress(at) == Progress::Done => Some(why.as_str()),
             // A new member needs the slot or the membership that earlier steps have created.
             Undo::Impossible { why } if self.has_added_member(at, &step.effect) => Some(why.as_str()),
@@ -229,34 +229,16 @@ impl Run {
         matches!(effect, Effect::SetReplicas { from, to } if from < to) && self.progress(step) != Progress::Waiting
     }
 
-    /// If it has deleted the pod of a primary that would restart with stale data, returns that risk.
-    pub fn stale_primary_risk(&self) -> Option<&str> {
-        self.plan.steps.iter().enumerate().find_map(|(at, step)| {
-            let (Effect::DeletePod { .. }, Undo::Impossible { why }) = (&step.effect, &step.undo) else { return None };
-            (self.progress(at) != Progress::Waiting).then_some(why.as_str())
-        })
-    }
-
-    /// If it has rebuilt a member that was not seen in sync, or might restart with another role, returns that member. Its old volume may be a primary.
-    pub fn rebuilt_with_unknown_role(&self) -> Option<&PodName> {
-        let Goal::Migrate { pod, empty: true, .. } = &self.plan.goal else { return None };
-        let (swap, relocation) = self.plan.stage(Stage::Swap)?;
-        let was_running = self.plan.steps.iter().any(|step| matches!(step.effect, Effect::Evict { .. }));
-        let is_unknown = !was_running || relocation.may_have_diverged || self.plan.accepts(Rule::RoleReset);
-        (is_unknown && self.progress(swap) != Progress::Waiting).then_some(pod)
-    }
-
     /// The steps that were started and that an undo would revert.
     pub fn changes(&self) -> impl Iterator<Item = &Step> {
-        let started =
-            self.plan.steps.iter().enumerate().filter(|(index, _)| self.progress(*index) != Progress::Waiting);
+        let started = self.plan.steps().enumerate().filter(|(index, _)| self.progress(*index) != Progress::Waiting);
         started.map(|(_, step)| step).filter(|step| matches!(step.undo, Undo::Reverse(_)))
     }
 
     /// The effects of `changes`, without those that the run itself has reverted, such as a fence and its removal.
     pub fn lasting_effects(&self) -> Vec<&Effect> {
         let mut effects: Vec<&Effect> = Vec::new();
-        for (index, step) in self.plan.steps.iter().enumerate() {
+        for (index, step) in self.plan.steps().enumerate() {
             let Undo::Reverse(reversal) = &step.undo else { continue };
             let reverted = effects.iter().position(|effect| **effect == reversal.effect);
             match (self.progress(index), reverted) {
@@ -268,51 +250,80 @@ impl Run {
         effects
     }
 
-    /// Whether it is a run of a rolling restart that has left nothing to revert. A new pod ends the drain of its member.
-    pub fn is_restart_without_leftovers(&self) -> bool {
-        let Goal::Restart { pod } = &self.plan.goal else {
-            return self.plan.goal == Goal::Resize(Resized::Volumes)
-                || matches!(self.plan.goal, Goal::Rollout { .. }) && self.progress(0) == Progress::Waiting;
-        };
-        let steps = || self.plan.steps.iter().enumerate();
-        let is_deleted = steps().any(|(at, step)| {
-            matches!(step.effect, Effect::Evict { .. } | Effect::DeletePod { .. })
-                && self.progress(at) == Progress::Done
+    /// The rules of the phases that have started.
+    pub fn undo_rules(&self) -> impl Iterator<Item = &UndoRules> {
+        let started = self.plan.numbered_phases().filter(|(steps, _)| self.progress(steps.start) != Progress::Waiting);
+        started.map(|(_, phase)| &phase.undo)
+    }
+
+    /// The primary that it has stopped or demoted, and that its undo makes writable again.
+    pub fn restored_primary(&self) -> Option<&PodName> {
+        self.undo_rules().find_map(|rules| rules.restores.as_ref())
+    }
+
+    /// Whether an undo would violate a rule.
+    pub fn undo_violates(&self, rule: Rule) -> bool {
+        self.undo_rules().flat_map(|rules| &rules.risks).any(|(risk, _)| *risk == rule)
+    }
+
+    /// Whether it only goes forward ([`OnFailure::Close`]), and has finished or left nothing to revert. A new pod ends the drain of its member.
+    pub fn has_nothing_to_revert(&self) -> bool {
+        let steps = || self.plan.steps().enumerate();
+        let deleted = steps().find_map(|(index, step)| {
+            let (Effect::Evict { pod } | Effect::DeletePod { pod, .. }) = &step.effect else { return None };
+            (self.progress(index) == Progress::Done).then_some(pod.name.as_str())
         });
-        steps().filter(|(at, _)| self.progress(*at) != Progress::Waiting).all(|(_, step)| {
-            matches!(step.undo, Undo::NotNeeded { .. }) || is_deleted && step.effect.members() == [pod.as_str()]
-        })
+        let leaves_nothing = |step: &Step| {
+            matches!(step.undo, Undo::NotNeeded { .. })
+                || matches!(step.effect, Effect::Resize(ResizeEffect::Claims { .. }))
+                || deleted.is_some_and(|pod| step.effect.members() == [pod])
+        };
+        let mut started = steps().filter(|(index, _)| self.progress(*index) != Progress::Waiting);
+        self.plan.phases.iter().any(|phase| phase.on_failure == OnFailure::Close)
+            && (self.status() == RunStatus::Finished || started.all(|(_, step)| leaves_nothing(step)))
     }
 
-    /// The step that promotes the candidate, if it is a switchover.
-    pub fn switchover_step(&self) -> Option<usize> {
-        let promotion = self.plan.point_of_no_return().or(self.plan.write_pause.map(|pause| pause.last));
-        promotion.filter(|_| matches!(self.plan.goal, Goal::Promote { from: Some(_), failover: false, .. }))
+    /// What follows if it stops now.
+    pub fn on_interruption(&self) -> OnInterruption {
+        let ruled = self.plan.numbered_phases().filter(|(_, phase)| phase.on_interruption != OnInterruption::Resume);
+        match ruled.last() {
+            Some((steps, phase))
+                if steps.clone().next_back().is_some_and(|last| self.progress(last) == Progress::Waiting) =>
+            {
+                phase.on_interruption
+            }
+            Some(_) | None => OnInterruption::Resume,
+        }
     }
 
-    /// Whether it is a switchover whose candidate was not asked to take over yet.
-    pub fn is_before_switchover(&self) -> bool {
-        self.switchover_step().is_some_and(|step| self.progress(step) == Progress::Waiting)
+    /// Whether the first step of its downtime may have been sent.
+    pub fn has_started_downtime(&self) -> bool {
+        self.plan.downtime().is_some_and(|steps| self.progress(*steps.start()) != Progress::Waiting)
+    }
+
+    /// Whether a step that is done must run again when the run is resumed.
+    pub fn is_outdated(&self, step: &Step) -> bool {
+        // The member has kept running, and its changes since then may not fit into the downtime.
+        let is_live_copy = matches!(step.effect, Effect::Relocate { stage: Stage::Copy, .. });
+        // `kubectl apply` may revert a redirection long before the node is back and the plan repeats it.
+        let mut pending = self.plan.steps().enumerate().skip(self.plan.first_pending_step().unwrap_or(usize::MAX));
+        is_live_copy && !self.has_started_downtime()
+            || step.effect.redirects_clients()
+                && pending.any(|(index, other)| other == step && self.progress(index) == Progress::Waiting)
     }
 
     /// Whether it has paused writes a moment ago, and was neither resumed nor suspended since.
     pub fn has_just_paused_writes(&self, now: Timestamp) -> bool {
-        let Some(pause) = self.plan.write_pause else { return false };
-        let first = JournalEvent::Began { step: pause.first };
+        let Some(downtime) = self.plan.downtime() else { return false };
+        let first = JournalEvent::Began { step: *downtime.start() };
         let mut since = self.entries.iter().skip_while(|entry| entry.event != first);
         since.next().is_some_and(|began| now.duration_since(began.at) < ROLES_KNOWN_FOR)
             && since.all(|entry| entry.event != JournalEvent::Resumed)
     }
 
-    /// Whether it is a failover that has not begun to stop the failed primary. It must not be resumed: the data loss may have grown.
-    pub fn is_before_fencing(&self) -> bool {
-        let preparations = self.plan.steps.get(..self.plan.point_of_no_return().unwrap_or(0)).unwrap_or_default();
-        let fencing = preparations
-            .iter()
-            .rposition(|step| matches!(step.effect, Effect::Fence { .. } | Effect::DeletePod { .. }));
-        self.plan.is_failover()
-            && !self.has_started_point_of_no_return()
-            && fencing.is_none_or(|step| self.progress(step) == Progress::Waiting)
+    /// See [`OnInterruption::Expire`].
+    pub fn is_expired(&self) -> bool {
+        self.on_interruption() == OnInterruption::Expire
     }
 
     /// Whether the effect of its point of no return may have been sent.
@@ -341,7 +352,7 @@ impl Run {
 
     /// Counts the steps that are done.
     pub fn steps_done(&self) -> usize {
-        (0..self.plan.steps.len()).filter(|step| self.progress(*step) == Progress::Done).count()
+        (0..self.plan.step_count()).filter(|step| self.progress(*step) == Progress::Done).count()
     }
 
     /// Returns the first entry: who started the run, and when.

@@ -77,10 +77,12 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::NoPrimaryExcept { unless_managed: true, .. } if !situation.topology.has_manual_roles() => Verdict::Holds,
         Check::NoPrimaryExcept { pods, .. } => has_no_primary_except(situation, pods),
         Check::NotReplaced { pod } => is_not_replaced(situation, plan, pod),
+        Check::OtherRolesKnown { .. } if plan.accepts(Rule::NotPromoted) => Verdict::Holds,
         Check::OtherRolesKnown { pods } => are_other_roles_known(situation, pods),
         Check::Ready { ordinals } => are_ready(situation, *ordinals),
         Check::Exist { pods } => pods_exist(situation, pods),
-        Check::PodGone { pod } => is_pod_deleted(situation, plan, pod),
+        Check::PodGone { pod } => is_pod_deleted(situation, pod, false),
+        Check::PodStopped { pod } => is_pod_deleted(situation, pod, true),
         Check::Evicted { pod, node, stopped } => is_evicted(situation, pod, node, *stopped),
         Check::NewVolumesUnused(relocation) => migrate::are_new_volumes_unused(situation.snapshot, plan, relocation),
         Check::ClaimGone { claim } => is_claim_deleted(situation.snapshot, claim),
@@ -221,9 +223,7 @@ fn pods_exist(situation: &Situation<'_>, pods: &[PodName]) -> Verdict {
     missing.map_or(Verdict::Holds, |name| Verdict::not_yet(format!("pod {name} not found")))
 }
 
-fn is_pod_deleted(situation: &Situation<'_>, plan: &Plan, pod_ref: &ObjectRef) -> Verdict {
-    // Such a failover needs the confirmation of the kubelet before it promotes.
-    let relies_on_node = plan.is_failover() && plan.can_wait_from.is_none() && situation.topology.has_manual_roles();
+fn is_pod_deleted(situation: &Situation<'_>, pod_ref: &ObjectRef, relies_on_node: bool) -> Verdict {
     judge_deleted(situation.snapshot.pod(&pod_ref.uid), |pod| {
         let mut nodes = situation.snapshot.nodes.iter().filter(|node| Some(node.name()) == pod.node);
         if let Some(node) = nodes.find(|node| relies_on_node && !node.is_ready()) {
@@ -455,7 +455,7 @@ fn is_safe_to_remove(situation: &Situation<'_>, pod: &PodName, plan: &Plan) -> V
         return Verdict::broken(format!("{pod} has joined its cluster since the plan was made"));
     }
     objections.extend(removal.objections);
-    if !plan.steps.iter().any(|step| matches!(step.effect, Effect::DeleteClaim { .. })) {
+    if !plan.steps().any(|step| matches!(step.effect, Effect::DeleteClaim { .. })) {
         objections.extend(super::scale::objections::check_data_kept(situation, replicas));
     }
     Verdict::from_iter(plan.overrides().remaining(objections))
@@ -463,6 +463,6 @@ fn is_safe_to_remove(situation: &Situation<'_>, pod: &PodName, plan: &Plan) -> V
 
 /// Whether a plan takes the member of a pod out of its cluster. It does not if the member was out already.
 fn expects_member(plan: &Plan, pod: &PodName) -> bool {
-    let steps = plan.steps.iter().filter(|step| step.requires.contains(&Check::SafeToRemove { pod: pod.clone() }));
+    let steps = plan.steps().filter(|step| step.requires.contains(&Check::SafeToRemove { pod: pod.clone() }));
     steps.flat_map(|step| &step.requires).any(|check| matches!(check, Check::StillEmpty(_)))
 }

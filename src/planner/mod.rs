@@ -12,13 +12,11 @@
 //!             judge        whether a check holds
 //! Plan     -> verified     whether the operation was tested on a real cluster of the engine
 //!             scope        whether it changes only its own StatefulSet
-//!             invariants   what must still hold when a run continues
 //! Run      -> undo         the plan that reverts a run
 //! ```
 
 mod gitops;
 mod helper;
-mod invariants;
 mod judge;
 mod migrate;
 mod objections;
@@ -32,9 +30,8 @@ mod stop;
 mod undo;
 mod verified;
 
-pub use invariants::{invariants, invariants_after_absence};
 pub use judge::{current_pod, data_loss_probe, judge, possible_other_primary, writable_replica};
-pub use migrate::{Migrate, Strategy, finish, migrate, migration_state};
+pub use migrate::{Migrate, Strategy, choose_volume, finish, migrate, migration_state};
 pub use promote::{AcceptedLoss, Candidate, Promote, candidates, measure_data_loss, promote, promoted_set, repair};
 pub use resize::{
     ContainerResize, ContainerSizes, Quota, check_fit, check_quotas, plan_recreation, resize_containers, storage_notes,
@@ -45,7 +42,7 @@ pub use scale::down::{ScaleDown, scale_down};
 pub use scale::up::{ScaleUp, scale_up};
 pub use scope::{out_of_scope, scope_reads, validate};
 pub use situation::Situation;
-pub use undo::{check_reversible, lost_source, restored_primary, undo, undo_risks};
+pub use undo::{check_reversible, lost_source, undo, undo_risks};
 pub use verified::{require_verified_engine, unverified_objection};
 
 use crate::model::Objection;

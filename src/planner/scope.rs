@@ -11,19 +11,14 @@ use crate::plan::{Effect, EndpointTarget, ObjectRef, Plan, Relocation, RequiredR
 /// # Errors
 /// The first defect.
 pub fn validate(plan: &Plan) -> Result<(), String> {
-    let pause =
-        plan.write_pause.iter().flat_map(|pause| [pause.first, pause.end(), pause.batch_from.unwrap_or_default()]);
-    require(
-        pause.max().is_none_or(|step| step < plan.steps.len()) && plan.can_wait_from <= Some(plan.steps.len()),
-        "it refers to a step that does not exist",
-    )?;
     require(engine::by_name(&plan.engine).is_some(), "its engine is unknown")?;
     require(plan.container.as_deref().is_none_or(is_name), "its container has an invalid name")?;
     let is_sibling =
         |set: &crate::plan::WorkloadRef| set.namespace == plan.workload.namespace && is_name(set.name.as_str());
     require(plan.others.iter().all(is_sibling), "it refers to a StatefulSet in another namespace")?;
-    let reversals: Vec<_> = plan.steps.iter().filter_map(crate::plan::Step::reversed).collect();
-    plan.steps.iter().chain(&reversals).try_for_each(|step| validate_effect(plan, &step.effect))
+    let reversals: Vec<_> = plan.steps().filter_map(crate::plan::Step::reversed).collect();
+    let additions = plan.phases.iter().filter_map(|phase| phase.undo.finally.as_deref());
+    plan.steps().chain(&reversals).chain(additions).try_for_each(|step| validate_effect(plan, &step.effect))
 }
 
 fn require(holds: bool, defect: impl Into<String>) -> Result<(), String> {

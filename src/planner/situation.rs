@@ -47,7 +47,7 @@ impl<'a> Situation<'a> {
         Some(Self { snapshot, workload, sets, report, topology, engine, container, max_lag_bytes })
     }
 
-    /// Makes a plan without notes. The caller adds the steps.
+    /// Makes a plan without notes. The caller adds the phases.
     pub(super) fn plan(&self, id: RunId, now: Timestamp, goal: Goal, accepted: Vec<Accepted>) -> Plan {
         let set = self.workload;
         let is_mounted = |claim: &&Claim| {
@@ -71,14 +71,14 @@ impl<'a> Situation<'a> {
             summary: String::new(),
             notes: Vec::new(),
             confirmations: Vec::new(),
-            write_pause: None,
+            max_downtime: None,
             failed_at: None,
+            cleanup_notes: Vec::new(),
             interim_notes: Vec::new(),
             unreachable: Vec::new(),
-            can_wait_from: None,
             part_of: None,
             claims: self.snapshot.claims.iter().filter(is_mounted).map(|claim| ObjectRef::of(&claim.meta)).collect(),
-            steps: Vec::new(),
+            phases: Vec::new(),
         }
     }
 

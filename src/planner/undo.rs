@@ -2,13 +2,11 @@
 
 use jiff::Timestamp;
 
-use super::invariants::evicted_primary_not_replaced;
-use crate::engine::MemberServer;
 use crate::model::{Objection, PodName, Rule, Snapshot, Verdict};
 use crate::phrase::kubectl;
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, Goal, ObjectRef, Plan, Progress, RelocatedClaim, ResizeCheck,
-    ResizeEffect, Resized, RestartCheck, Run, RunId, Stage, Step, Timeout, Undo, VolumeChoice, When,
+    Check, Effect, EngineCheck, Goal, ObjectRef, Phase, Plan, Progress, RelocatedClaim, ResizeCheck, ResizeEffect,
+    RestartCheck, Run, RunId, Stage, Step, Timeout, Undo, UndoRules, VolumeChoice, When,
 };
 
 /// The minimum timeout of a step. A short timeout of the run may be why it stopped, and must not stop the undo as well.
@@ -16,14 +14,9 @@ const MIN_STEP_TIMEOUT: Timeout = Timeout::seconds(10 * 60);
 
 /// Plans the undo of a run. A step whose effect may have been sent counts as done: its undo checks whether there is anything to revert.
 pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
-    let mut steps = Vec::new();
-    let mut notes = Vec::new();
-    let mut reverse_order: Vec<_> = run.plan.steps.iter().enumerate().rev().collect();
-    // The first step decides whether it is too late, and a batch starts steps after the promotion together with it. The preparations of the
-    // candidate come last: it may be down.
-    let prepares_candidate = |step: &Step| candidate_of(&run.plan, &step.effect).is_some() && !step.undo.is_final();
-    reverse_order.sort_by_key(|(index, step)| (run.switchover_step() != Some(*index), prepares_candidate(step)));
-    for (index, step) in reverse_order {
+    let guards = || run.undo_rules().flat_map(|rules| &rules.requires).cloned();
+    let (mut steps, mut notes) = (Vec::new(), Vec::new());
+    for (index, step, rules) in reverse_order(run) {
         let may_restore_claim =
             matches!((&step.undo, &step.effect), (Undo::PointOfNoReturn { .. }, Effect::Relocate { .. }));
         let when = match run.progress(index) {
@@ -34,71 +27,53 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
             Progress::Began => When::UnlessApplied,
             Progress::Done => When::Always,
         };
-        if let Effect::Relocate { relocation, .. } = &step.effect
-            && may_restore_claim
-            && run.progress(index) != Progress::Waiting
-        {
-            notes.push(format!(
-                "a volume that {} may have used is retained until `{}`",
-                relocation.member,
-                kubectl("stateful migrate {} --finish -n {}", &[&relocation.member, &run.plan.workload.namespace])
-            ));
-        }
         if let Undo::Impossible { why } = &step.undo {
             notes.push(format!("{} cannot be undone: {why}", step.effect));
-        }
-        if when == When::Always && is_final_removal(&run.plan.goal, step) {
-            notes.push("members without usable PVCs stay removed: `scale-up` adds them as new ones".to_owned());
-            break;
-        }
-        steps.extend(step.reversed().map(|reversed| {
-            Step {
-                // `kubectl apply` may have restored the replicas already.
-                when: if matches!(step.effect, Effect::SetReplicas { .. }) { When::UnlessApplied } else { when },
-                requires: undo_preconditions(step, when)
-                    .into_iter()
-                    .chain(claims_kept(run, step))
-                    .chain(roles_unchanged(run))
-                    .chain(sources_kept(run))
-                    .collect(),
-                ensures: unless_scaled_down(&run.plan, &reversed.ensures),
-                timeout: step.timeout.max(MIN_STEP_TIMEOUT),
-                ..reversed
+            if let (Some(note), When::Always) = (&rules.barrier, when) {
+                notes.push(note.clone());
+                break;
             }
+        }
+        steps.extend(step.reversed().map(|reversed| Step {
+            // `kubectl apply` may have restored the replicas already.
+            when: if matches!(step.effect, Effect::SetReplicas { .. }) { When::UnlessApplied } else { when },
+            requires:
+                undo_preconditions(step, when).into_iter().chain(claims_kept(run, step)).chain(guards()).collect(),
+            timeout: step.timeout.max(MIN_STEP_TIMEOUT),
+            ..reversed
         }));
     }
     // An undo that cannot start the member is refused before it changes anything, so that `resume` remains possible.
     let kept =
         steps.iter().flat_map(|step| &step.requires).find(|check| matches!(check, Check::ClaimsKept { .. })).cloned();
-    if let Some((first, kept)) = steps.first_mut().zip(kept).filter(|(first, kept)| !first.requires.contains(kept)) {
-        first.requires.push(kept);
+    if let Some(first) = steps.first_mut() {
+        first.requires.extend(kept.filter(|kept| !first.requires.contains(kept)));
+        if !run.is_unfinished() {
+            first.requires.extend(run.undo_rules().flat_map(|rules| &rules.requires_if_finished).cloned());
+        }
+        notes.extend(run.undo_rules().flat_map(|rules| &rules.notes).cloned());
     }
-    if let Some(first) = steps.first_mut().filter(|_| !run.is_unfinished()) {
-        first.requires.extend(can_return(&run.plan));
-    }
-    if !steps.is_empty() && sources_kept(run).is_some() {
-        notes.push(
-            "the member then resyncs, which may overwrite its old volume: copy that first if the others have lost data"
-                .to_owned(),
-        );
-    }
-    if run.plan.goal == Goal::Resize(Resized::Containers) {
-        notes.push("if the server has grown beyond its previous memory limit, it may be killed".to_owned());
-    }
-    steps.extend(disconnect_from_candidate(run));
-    Plan {
-        made_at: now,
-        unverified: run.plan.unverified,
-        notes,
-        ..run.plan.sibling(id, Goal::Undo { of: run.plan.id.clone() }, steps)
-    }
+    let last = run.undo_rules().find_map(|rules| rules.finally.as_deref());
+    steps.extend(last.map(|step| Step { requires: guards().collect(), ..step.clone() }));
+    let roles_known = run.restored_primary().map(|pod| Check::OtherRolesKnown { pods: vec![pod.clone()] });
+    let plan = run.plan.sibling(id, Goal::Undo { of: run.plan.id.clone() });
+    Plan { made_at: now, unverified: run.plan.unverified, notes, ..plan }
+        .with_phases([Phase { holds_after_absence: Vec::from_iter(roles_known), ..Phase::of(steps) }])
 }
 
-/// The check that the members from which a relocated one resyncs still have their data; `None` until the member has stopped.
-fn sources_kept(run: &Run) -> Option<Check> {
-    let (reserve, relocation) = run.plan.stage(Stage::Reserve).filter(|(_, one)| !one.sources.is_empty())?;
-    let stop = run.plan.write_pause.map(|pause| pause.first).or(reserve.checked_sub(1))?;
-    (run.progress(stop) != Progress::Waiting).then(|| Check::ClaimsKept { claims: relocation.sources.clone() })
+/// The steps of a run with their numbers and rules, in the order in which they are undone.
+fn reverse_order(run: &Run) -> Vec<(usize, &Step, &UndoRules)> {
+    let deferred = run.undo_rules().find_map(|rules| rules.defers.as_ref());
+    let is_deferred = |step: &Step| {
+        let (Effect::Command { pod, .. } | Effect::Poll { pod, .. }) = &step.effect else { return false };
+        deferred.is_some_and(|member| member.0 == pod.name) && !step.undo.is_final()
+    };
+    let phases = run.plan.numbered_phases();
+    let mut steps: Vec<_> = phases
+        .flat_map(|(numbers, phase)| numbers.zip(&phase.steps).map(|(index, step)| (index, step, &phase.undo)))
+        .collect();
+    steps.sort_by_key(|(index, step, rules)| (!rules.is_first, is_deferred(step), std::cmp::Reverse(*index)));
+    steps
 }
 
 /// Why an old volume of `member` that one of these runs has kept may have the only copy of the data.
@@ -121,83 +96,6 @@ pub fn lost_source(runs: &[&Run], member: &PodName, snapshot: &Snapshot) -> Opti
         Verdict::Holds => None,
         Verdict::Fails(Objection { measured: why, .. }) => Some(why),
     }
-}
-
-/// The conditions under which the state before a finished run works again.
-fn can_return(plan: &Plan) -> Vec<Check> {
-    // During a later rollout, the pods could not be marked as updated.
-    if plan.goal == Goal::Resize(Resized::Containers) {
-        return vec![Check::Restart(RestartCheck::Updated(plan.workload.clone()))];
-    }
-    let rebuild = plan.stage(Stage::Swap).filter(|(_, relocation)| relocation.empty);
-    let claims = rebuild.into_iter().flat_map(|(_, relocation)| &relocation.claims);
-    claims.map(|one| Check::VolumeReachable { volume: one.volume.clone() }).collect()
-}
-
-/// Whether a step of a scale-down leaves a member that could only return as a new one, which may start a second primary or cluster.
-/// The steps that prepared its removal must not be reversed either.
-fn is_final_removal(goal: &Goal, step: &Step) -> bool {
-    matches!(
-        (goal, &step.effect, &step.undo),
-        (Goal::ScaleDown { .. }, Effect::DeleteClaim { .. } | Effect::SetReplicas { .. }, Undo::Impossible { .. })
-    )
-}
-
-/// The candidate of a promotion, if an effect is a command in its container.
-fn candidate_of(plan: &Plan, effect: &Effect) -> Option<MemberServer> {
-    let Goal::Promote { to, .. } = &plan.goal else { return None };
-    let (Effect::Command { pod, container, .. } | Effect::Poll { pod, container, .. }) = effect else { return None };
-    (pod.name == to.0).then(|| MemberServer { pod: pod.clone(), container: container.clone(), host: None })
-}
-
-/// Ends the sessions that have reached the candidate through a Service.
-fn disconnect_from_candidate(run: &Run) -> Option<Step> {
-    let steps = run.plan.steps.get(..=run.plan.point_of_no_return()?)?;
-    let was_redirected = run.changes().any(|step| step.effect.redirects_clients() && steps.contains(step));
-    let promoter = crate::engine::by_name(&run.plan.engine)?.promoter.as_ref()?;
-    let operation = (promoter.disconnect_clients)().filter(|_| was_redirected)?;
-    let mut with_reversals = steps.iter().cloned().chain(steps.iter().filter_map(Step::reversed));
-    let candidate = with_reversals.find_map(|step| candidate_of(&run.plan, &step.effect))?;
-    Some(Step {
-        when: When::UnlessApplied,
-        requires: Vec::from_iter(roles_unchanged(run)),
-        applied_when: AppliedWhen::Observed(Check::NoClients { pod: candidate.name() }),
-        ..candidate.disconnect_clients(operation)
-    })
-}
-
-/// The undo of a promotion, or of the eviction of a primary, makes the old primary writable: no other member may have become the primary.
-fn roles_unchanged(run: &Run) -> Option<Check> {
-    let plan = &run.plan;
-    let Goal::Promote { from: Some(from), .. } = &plan.goal else {
-        let mut started = plan.steps.iter().enumerate().filter(|(index, _)| run.progress(*index) != Progress::Waiting);
-        return started.find_map(|(_, step)| evicted_primary_not_replaced(step));
-    };
-    // A failover manager keeps a single primary, but it does not change a selector.
-    let moves_clients = run.changes().any(|step| matches!(step.effect, Effect::SetServiceSelector { .. }));
-    // Nor does it know of a fence.
-    let has_fence = plan.write_pause.is_some_and(|pause| Some(pause.first) < plan.point_of_no_return());
-    let check = Check::NoPrimaryExcept { pods: vec![from.clone()], unless_managed: !moves_clients && !has_fence };
-    plan.point_of_no_return().map(|_| check)
-}
-
-/// The primary that a run has stopped or demoted, and that its undo makes writable again.
-pub fn restored_primary(run: &Run) -> Option<PodName> {
-    let check = roles_unchanged(run)?;
-    if let Check::NotReplaced { pod } = check {
-        return Some(pod);
-    }
-    let Goal::Promote { from, .. } = &run.plan.goal else { return None };
-    from.clone()
-}
-
-/// The undo of a migration must remove its copy and its taint even if the member was scaled away and never becomes ready.
-fn unless_scaled_down(plan: &Plan, checks: &[Check]) -> Vec<Check> {
-    let planned = plan.steps.iter().flat_map(|step| &step.ensures).find_map(|check| {
-        if let (Goal::Migrate { .. }, Check::Ready { ordinals }) = (&plan.goal, check) { Some(*ordinals) } else { None }
-    });
-    let Some(from) = planned else { return checks.to_vec() };
-    checks.iter().map(|check| Check::UnlessScaledDown { from, check: Box::new(check.clone()) }).collect()
 }
 
 /// The requirements of an undo step: the StatefulSet was not scaled by another user, and a migrated member has not run elsewhere. For a
@@ -236,7 +134,7 @@ fn claims_kept(run: &Run, step: &Step) -> Option<Check> {
     let is_deleted = |planned: &ObjectRef| {
         let deletes =
             |step: &Step| matches!(&step.effect, Effect::DeleteClaim { claim, .. } if claim.uid == planned.uid);
-        run.plan.steps.iter().enumerate().any(|(index, step)| deletes(step) && run.progress(index) == Progress::Done)
+        run.plan.steps().enumerate().any(|(index, step)| deletes(step) && run.progress(index) == Progress::Done)
     };
     let claims = || run.plan.claims.iter().filter(|claim| !is_deleted(claim)).cloned().collect();
     matches!(step.effect, Effect::SetReplicas { from, to } if to < from).then(|| Check::ClaimsKept { claims: claims() })
@@ -273,7 +171,7 @@ pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
         let command = kubectl("stateful promote {} --to {} -n {}", &[&set.name, from, &set.namespace]);
         let when = if run.is_unfinished() { "once it has finished, " } else { "" };
         refuse(past).hint(format!("{when}switch back with `{command}`"))
-    } else if run.plan.is_failover() {
+    } else if matches!(run.plan.goal, Goal::Promote { failover: true, .. }) {
         refuse(format!("{past}: the old primary can only return as a replica"))
     } else {
         let hint = can_return.then(|| "to start it with its older data on its old node, pass --volume old".to_owned());
@@ -283,16 +181,12 @@ pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
 
 /// The reasons against an undo that its journal shows.
 pub fn undo_risks(run: &Run, undo: &Plan) -> Vec<Objection> {
-    let old_role = run.rebuilt_with_unknown_role().map(|member| {
-        let measured = format!(
-            "{member} was no working replica when it was rebuilt: on its old volume, it may start as a second primary"
-        );
-        Rule::OldRole.permanent(measured).hint("if it was a replica")
+    let risks = run.undo_rules().flat_map(|rules| &rules.risks).map(|(rule, why)| {
+        // Text from a journal is never a hint.
+        let condition =
+            if *rule == Rule::OldRole { "if it was a replica" } else { "to discard the newer data of the replicas" };
+        rule.permanent(why).hint(condition)
     });
-    let stale = run
-        .stale_primary_risk()
-        .map(|why| Rule::StaleData.permanent(why).hint("to discard the newer data of the replicas"));
-    let nothing =
-        (undo.steps.is_empty() && !undo.notes.is_empty()).then(|| Rule::Irreversible.permanent(undo.notes.join("; ")));
-    [old_role, stale, nothing].into_iter().flatten().collect()
+    let is_futile = undo.phases.is_empty() && !undo.notes.is_empty();
+    risks.chain(is_futile.then(|| Rule::Irreversible.permanent(undo.notes.join("; ")))).collect()
 }

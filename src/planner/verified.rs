@@ -51,7 +51,7 @@ mod tests {
         let plan = json!({
             "format": 1, "id": "one", "madeAt": "2026-11-21T09:30:15Z", "goal": goal,
             "workload": {"namespace": "shop", "name": "db", "uid": "u"}, "engine": engine, "container": null,
-            "maxLagBytes": 0, "overrides": [], "notes": [], "steps": [],
+            "maxLagBytes": 0, "notes": [], "phases": [],
         });
         serde_json::from_value(plan).expect("a plan")
     }

@@ -6,8 +6,8 @@ use crate::plan::{Event, Goal, Plan, When};
 /// Describes an event: `1/2 scale from 3 to 2 replicas, 12s of 6m: pod/db-2 is terminating`. Only steps that were shown are `numbered`.
 pub fn line(event: &Event, plan: &Plan, numbered: bool) -> String {
     let step = |at: usize| {
-        let effect = plan.steps.get(at).map(|step| step.effect.to_string()).unwrap_or_default();
-        if numbered { format!("{}/{} {effect}", at + 1, plan.steps.len()) } else { effect }
+        let effect = plan.step(at).map(|step| step.effect.to_string()).unwrap_or_default();
+        if numbered { format!("{}/{} {effect}", at + 1, plan.step_count()) } else { effect }
     };
     match event {
         Event::Started { step: at } => step(*at),
@@ -30,8 +30,7 @@ pub fn service_restored(step: usize, plan: &Plan, now: jiff::Timestamp) -> Optio
     let outage = outage.map(|outage| format!(", {outage} after {from} became NotReady")).unwrap_or_default();
     let promotion = plan.point_of_no_return()?;
     let routing = plan
-        .steps
-        .iter()
+        .steps()
         .skip(promotion + 1)
         .take_while(|step| step.when == When::Always && step.effect.redirects_clients());
     (step == promotion + routing.count()).then(|| format!("{to} is the primary and accepts writes{outage}"))

@@ -39,7 +39,7 @@ pub fn history(lines: &[Line], layout: Layout, screen: &Screen) -> String {
     let mut columns = vec![
         column("RUN", 0, &|id, _| Cell::new(id)),
         column("OPERATION", 0, &|_, run| run_cell(run, &|run| operation(&run.plan.goal))),
-        column("STEPS", 2, &|_, run| run_cell(run, &|run| format!("{}/{}", run.steps_done(), run.plan.steps.len()))),
+        column("STEPS", 2, &|_, run| run_cell(run, &|run| format!("{}/{}", run.steps_done(), run.plan.step_count()))),
         column("BY", 3, &|_, run| run_cell(run, &|run| started_by(run))),
         column("OUTCOME", 0, &|_, run| outcome_cell(run)),
     ];
@@ -94,7 +94,7 @@ fn outcome(run: &Result<Run, Unreadable>) -> (String, Style, Option<String>) {
         RunStatus::Abandoned => ("abandoned".to_owned(), WARNING, None),
         RunStatus::Open => ("running or interrupted".to_owned(), WARNING, None),
         RunStatus::Pending { step, why } => {
-            (format!("done, {} pending", count(run.plan.steps.len() - step, "step")), WARNING, Some(why.clone()))
+            (format!("done, {} pending", count(run.plan.step_count() - step, "step")), WARNING, Some(why.clone()))
         }
         RunStatus::Stopped { step, why } => (format!("stopped at step {}", step + 1), BAD, Some(why.clone())),
     }

@@ -31,8 +31,8 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
         Paragraph { prefix: "  ", prefix_style: PLAIN, body: &plan.summary, body_style: PLAIN, indent: 2 }
             .write(&mut out, screen);
     }
-    for (index, step) in plan.steps.iter().enumerate() {
-        if plan.write_pause.is_some_and(|pause| pause.first == index) {
+    for (index, step) in plan.steps().enumerate() {
+        if plan.outage().is_some_and(|steps| *steps.start() == index) {
             line(&mut out, &format!("--- {} ---", downtime_markers(plan).0), screen);
         }
         point_of_no_return(&mut out, plan, index, screen);
@@ -44,7 +44,7 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
             draw_operations(&mut out, "runs       ", &step.effect, screen);
             step.reversed().into_iter().for_each(|undo| draw_operations(&mut out, "undo runs  ", &undo.effect, screen));
         }
-        if plan.write_pause.is_some_and(|pause| pause.end() == index) {
+        if plan.outage().is_some_and(|steps| *steps.end() == index) {
             line(&mut out, &format!("--- {} ---", downtime_markers(plan).1), screen);
         }
     }
@@ -91,7 +91,7 @@ pub fn run(run: &Run, screen: &Screen) -> String {
         RunStatus::Stopped { step, .. } | RunStatus::Pending { step, .. } => Some(step),
         RunStatus::Open | RunStatus::Finished | RunStatus::Abandoned | RunStatus::Undone { .. } => None,
     };
-    for (index, step) in run.plan.steps.iter().enumerate() {
+    for (index, step) in run.plan.steps().enumerate() {
         let (word, style) = match run.progress(index) {
             Progress::Done => ("done", GOOD),
             Progress::Began if stopped == Some(index) => ("interrupted", BAD),
@@ -141,7 +141,7 @@ fn headline(plan: &Plan) -> String {
 }
 
 fn point_of_no_return(out: &mut String, plan: &Plan, index: usize, screen: &Screen) {
-    let first = plan.steps.iter().position(|step| step.undo.is_final());
+    let first = plan.steps().position(|step| step.undo.is_final());
     if first == Some(index) {
         line(out, "=== point of no return ===", screen);
     }

@@ -18,6 +18,8 @@ pub struct Outline {
     pub findings: Vec<String>,
     /// The actions, in order.
     pub actions: Vec<Action>,
+    /// The objections to any of them that are overridden.
+    pub accepted: Vec<crate::model::Accepted>,
     /// Notes for people.
     pub notes: Vec<String>,
 }
@@ -59,6 +61,7 @@ pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
             write(&mut out, "      ", &line, PLAIN);
         }
     }
+    out += &plan::notes(&outline.accepted.iter().map(ToString::to_string).collect::<Vec<_>>(), screen);
     out += &plan::notes(&outline.notes, screen);
     if detail == Detail::Effect {
         write(&mut out, "  ", "-o wide shows the steps of each action, with their checks", DIM);
@@ -71,7 +74,7 @@ pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
 /// The parts of a plan that the description of its action does not imply.
 fn particulars(plan: &Plan) -> Vec<String> {
     let is_restart = matches!(plan.goal, Goal::Restart { .. } | Goal::Migrate { .. });
-    let steps = plan.steps.iter().filter(|step| is_restart && !step.effect.operations().is_empty());
+    let steps = plan.steps().filter(|step| is_restart && !step.effect.operations().is_empty());
     let texts = [&plan.summary].into_iter().chain(&plan.notes).chain(&plan.interim_notes);
     steps.map(|step| step.effect.to_string()).chain(texts.filter(|text| !text.is_empty()).cloned()).collect()
 }
@@ -83,7 +86,7 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
         Goal::Restart { pod } => {
             let times = run.entries.first().zip(run.entries.last());
             let seconds = times.map_or(0, |(first, last)| last.at.duration_since(first.at).as_secs());
-            let mut checks = plan.steps.iter().flat_map(|step| &step.ensures);
+            let mut checks = plan.steps().flat_map(|step| &step.ensures);
             let state =
                 match (checks.any(|check| matches!(check, Check::Restart(RestartCheck::Rejoined(_)))), &*plan.engine) {
                     (false, _) => "not ready yet",
@@ -117,14 +120,14 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
 
 /// A deletion that was skipped has no entry `Began`.
 fn has_deleted_pod(run: &Run) -> bool {
-    let deletion = run.plan.steps.iter().position(|step| matches!(step.effect, Effect::DeletePod { .. }));
+    let deletion = run.plan.steps().position(|step| matches!(step.effect, Effect::DeletePod { .. }));
     deletion.is_some_and(|step| run.entries.iter().any(|entry| entry.event == JournalEvent::Began { step }))
 }
 
 /// The steps of a short plan in one sentence.
 pub fn effects(plan: &Plan) -> String {
     // The other steps of a recreation only change temporary settings.
-    let shown = plan.steps.iter().filter(|step| !plan.is_recreation() || step.undo.is_final());
+    let shown = plan.steps().filter(|step| !plan.is_recreation() || step.undo.is_final());
     let separator = if matches!(plan.goal, Goal::Resize(_)) { ", then " } else { "; " };
     shown.map(|step| step.effect.to_string()).collect::<Vec<_>>().join(separator)
 }

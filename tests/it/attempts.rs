@@ -8,12 +8,19 @@ use kubectl_stateful::plan::{
 
 use crate::crashes::{End, FROM, annotate_step, plan, run_process, stored_run};
 use crate::support::simulation::{FakeCluster, Fault};
+use kubectl_stateful::plan::{OnFailure, Phase};
 
 /// The operation that sends the first effect: the one before writes the journal.
 const FIRST_EFFECT: usize = 1;
 
 fn plan_with(steps: Vec<Step>) -> Plan {
-    Plan { steps, ..plan(&FakeCluster::new(FROM)) }
+    plan(&FakeCluster::new(FROM)).with_phases([Phase::of(steps)])
+}
+
+/// A plan whose second step waits for a node.
+fn plan_pending_at(late: Step) -> Plan {
+    let pending = Phase { on_failure: OnFailure::StayPending, ..Phase::of([late]) };
+    plan(&FakeCluster::new(FROM)).with_phases([Phase::of([annotate_step("a")]), pending])
 }
 
 /// Runs one step whose first attempt is lost, and calls `meanwhile` before the second one.
@@ -72,7 +79,7 @@ async fn a_run_that_waits_for_a_node_after_its_purpose_is_reached_is_pending() {
     let never = Check::Annotated { key: "node".to_owned(), value: "back".to_owned() };
     let late = Step { requires: vec![never], timeout: Timeout::seconds(60), ..annotate_step("b") };
     let cluster = FakeCluster::new(FROM);
-    let the_plan = Plan { can_wait_from: Some(1), ..plan_with(vec![annotate_step("a"), late]) };
+    let the_plan = plan_pending_at(late);
     let end = run_process(&cluster, &the_plan, &Interrupt::default(), &|_| ()).await;
     assert!(matches!(end, End::Stopped(StopReason::Pending { step: 1, .. })), "{end:?}");
     let run = stored_run(&cluster, &the_plan);
@@ -111,8 +118,7 @@ async fn a_run_whose_new_primary_does_not_respond_is_not_pending() {
     let never = Check::Annotated { key: "node".to_owned(), value: "back".to_owned() };
     let requires = vec![never, Check::Primary { pod: "db-1".into() }];
     let late = Step { requires, timeout: Timeout::seconds(60), ..annotate_step("b") };
-    let the_plan =
-        Plan { engine: "postgres".to_owned(), can_wait_from: Some(1), ..plan_with(vec![annotate_step("a"), late]) };
+    let the_plan = Plan { engine: "postgres".to_owned(), ..plan_pending_at(late) };
     let end = run_process(&FakeCluster::new(FROM), &the_plan, &Interrupt::default(), &|_| ()).await;
     assert!(matches!(end, End::Stopped(StopReason::Failed { step: 1, .. })), "{end:?}");
 }

@@ -8,8 +8,8 @@ use kubectl_stateful::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use kubectl_stateful::execute::{ExecutionOptions, Interrupt, StopReason, execute};
 use kubectl_stateful::model::{Allow, Overrides};
 use kubectl_stateful::plan::{
-    AppliedWhen, Check, Consent, Effect, Event, JournalEntry, JournalEvent, Plan, Progress, Run, RunId, RunStatus,
-    Step, Timeout, Undo, When, WritePause,
+    AppliedWhen, Check, Consent, Effect, Event, JournalEntry, JournalEvent, Phase, Plan, Progress, Run, RunId,
+    RunStatus, Step, Timeout, Undo, When,
 };
 use kubectl_stateful::planner::{ScaleDown, Situation, scale_down, undo};
 
@@ -136,9 +136,9 @@ pub(crate) fn annotate_step(key: &str) -> Step {
 #[tokio::test(start_paused = true)]
 async fn steps_started_together_share_a_journal_write_and_resume_one_by_one() {
     const KEYS: [&str; 4] = ["a", "b", "c", "d"];
-    let mut the_plan = plan(&FakeCluster::new(FROM));
-    the_plan.steps = KEYS.map(annotate_step).to_vec();
-    the_plan.write_pause = Some(WritePause { limit: None, first: 0, last: 2, batch_from: Some(1), blocked_steps: 0 });
+    let phase = |keys: &[&str]| Phase::of(keys.iter().map(|key| annotate_step(key)));
+    let phases = [phase(&KEYS[..1]), Phase { is_batch: true, ..phase(&KEYS[1..3]) }, phase(&KEYS[3..])];
+    let the_plan = plan(&FakeCluster::new(FROM)).with_phases(phases);
     let cluster = FakeCluster::new(FROM);
     assert_eq!(run_plan(&cluster, &the_plan).await, End::Done);
     assert_eq!(cluster.annotation_keys(), KEYS);
@@ -242,9 +242,9 @@ fn damaged_and_newer_journals_are_refused() {
     let text = serde_json::to_string(&plan).unwrap();
     let run = Run::read(&text, "").unwrap();
     assert_eq!(run.plan, plan);
-    let newer = text.replacen("\"format\":2", "\"format\":3", 1);
+    let newer = text.replacen("\"format\":3", "\"format\":4", 1);
     let refused = Run::read(&newer, "").unwrap_err().to_string();
-    assert_eq!(refused, "the journal has format 3; this version reads only format 2");
+    assert_eq!(refused, "the journal has format 4; this version reads only format 3");
     for end in 0..text.len() {
         assert!(Run::read(&text[..end], "").is_err(), "cut at {end}");
     }

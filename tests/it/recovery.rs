@@ -8,7 +8,7 @@ use kubectl_stateful::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use kubectl_stateful::engine::SwitchoverPath::{self, Fast, Safe};
 use kubectl_stateful::execute::{Interrupt, StopReason, first_step_blocker};
 use kubectl_stateful::model::{Allow, Overrides, Rule, Snapshot};
-use kubectl_stateful::plan::{AppliedWhen, Effect, Event, JournalEntry, JournalEvent, Plan, Run, RunId, Step};
+use kubectl_stateful::plan::{AppliedWhen, Effect, Event, JournalEntry, JournalEvent, Phase, Plan, Run, RunId, Step};
 use kubectl_stateful::planner::{self, AcceptedLoss, Migrate, Promote, ScaleDown, Situation};
 
 use crate::crashes::{End, annotate_step, run_plan, run_process, stored_run};
@@ -107,11 +107,13 @@ fn plan(cluster: &FakeCluster, command: Command) -> Plan {
             planner::finish(&situation, &"db-0".into(), &Overrides::Given(vec![Allow::DataLoss]), id, now)
         }
         Command::PipeToNewPod => promote(Safe, None).map(|plan| {
-            let Effect::Pipe { from, description, .. } = plan.steps[1].effect.clone() else { panic!("{plan:?}") };
+            let Effect::Pipe { from, description, .. } = plan.step(1).unwrap().effect.clone() else {
+                panic!("{plan:?}")
+            };
             let (container, operation) = (from.container.clone(), from.operation.clone());
             let effect = Effect::PipeToNewPod { from, member: "db-2".into(), container, description, operation };
             let step = Step { effect, applied_when: AppliedWhen::Idempotent, ..annotate_step("") };
-            Plan { steps: vec![step], write_pause: None, ..plan }
+            plan.with_phases([Phase::of([step])])
         }),
     };
     planned.unwrap_or_else(|refusal| panic!("{command:?}: {refusal:?}"))
@@ -130,6 +132,13 @@ async fn prepare(cluster: &FakeCluster, command: Command, before: Act) -> World 
         cluster.world.borrow_mut().act(Act::Recover);
     }
     cluster.world.borrow().clone()
+}
+
+fn first_steps(plan: &Plan, count: usize) -> Plan {
+    let cut = |(steps, phase): (std::ops::Range<usize>, &Phase)| {
+        phase.with(phase.steps.iter().take(count.saturating_sub(steps.start)).cloned())
+    };
+    plan.clone().with_phases(plan.numbered_phases().map(cut))
 }
 
 fn entry(event: JournalEvent) -> JournalEntry {
@@ -154,14 +163,14 @@ fn outcome(end: End, plan: &Plan) -> Result<(), String> {
     match end {
         End::Done => Ok(()),
         End::Stopped(StopReason::Failed { step, why } | StopReason::Pending { step, why }) if !why.is_empty() => {
-            Err(format!("{}: {why}", plan.steps[step].effect))
+            Err(format!("{}: {why}", plan.step(step).unwrap().effect))
         }
         End::Stopped(_) | End::Died => panic!("{end:?}"),
     }
 }
 
 async fn resume(cluster: &FakeCluster, run: &mut Run) -> Result<(), String> {
-    if run.is_before_fencing() {
+    if run.is_expired() {
         return Err("the data loss may have grown: run `undo`".to_owned());
     }
     run.entries.push(entry(JournalEvent::Resumed));
@@ -175,12 +184,12 @@ async fn resume(cluster: &FakeCluster, run: &mut Run) -> Result<(), String> {
 async fn undo(cluster: &FakeCluster, run: &mut Run) -> Result<(), String> {
     run.irreversible_reason().map_or(Ok(()), Err)?;
     let plan = planner::undo(run, RunId("two".to_owned()), run.plan.made_at);
-    if plan.steps.is_empty() && !plan.notes.is_empty() {
+    if plan.phases.is_empty() && !plan.notes.is_empty() {
         return Err(plan.notes.join("; "));
     }
     first_step_blocker(&plan, cluster).await.unwrap().map_or(Ok(()), |why| Err(why.to_string()))?;
-    let primary = planner::restored_primary(run);
-    primary.and_then(|pod| planner::possible_other_primary(&plan, &cluster.snapshot(), &pod)).map_or(Ok(()), Err)?;
+    let primary = run.restored_primary();
+    primary.and_then(|pod| planner::possible_other_primary(&plan, &cluster.snapshot(), pod)).map_or(Ok(()), Err)?;
     let result = outcome(start(cluster, &plan).await, &plan);
     cluster.entries.borrow_mut().extend(result.is_err().then(|| entry(JournalEvent::Abandoned)));
     run.apply_undo(&Run { plan, entries: cluster.entries.take() });
@@ -308,7 +317,7 @@ async fn roles_count_as_known_only_right_after_the_run_has_paused_writes() {
     let (cluster, command) = (FakeCluster::default(), Command::Switchover(Safe, Selector));
     prepare(&cluster, command, Act::Wait).await;
     let plan = plan(&cluster, command);
-    let (paused, resumed) = (JournalEvent::Began { step: plan.write_pause.unwrap().first }, JournalEvent::Resumed);
+    let (paused, resumed) = (JournalEvent::Began { step: *plan.downtime().unwrap().start() }, JournalEvent::Resumed);
     for (events, seconds, is_known) in [
         (vec![&resumed, &paused], 60, true),
         (vec![&paused], 3600, false),
@@ -340,10 +349,7 @@ async fn a_fenced_member_rejoins_whichever_member_was_promoted() {
             (promotion + 2, 2, "replica, replica, primary with clients"),
         ] {
             cluster.world.replace(initial.clone());
-            assert_eq!(
-                start(&cluster, &Plan { steps: failover.steps[..steps].to_vec(), ..failover.clone() }).await,
-                End::Done
-            );
+            assert_eq!(start(&cluster, &first_steps(&failover, steps)).await, End::Done);
             cluster.world.borrow_mut().act(Act::Promote(to));
             let snapshot = cluster.snapshot();
             let (to, id) = (format!("db-{to}").into(), RunId("two".to_owned()));
@@ -365,8 +371,7 @@ async fn a_repair_is_refused_while_the_member_that_a_failover_promoted_could_sta
     let (cluster, command) = (FakeCluster::default(), Command::Failover(Selector));
     prepare(&cluster, command, Act::Freeze).await;
     let failover = plan(&cluster, command);
-    let steps = failover.steps[..failover.point_of_no_return().unwrap() + 2].to_vec();
-    assert_eq!(start(&cluster, &Plan { steps, ..failover.clone() }).await, End::Done);
+    assert_eq!(start(&cluster, &first_steps(&failover, failover.point_of_no_return().unwrap() + 2)).await, End::Done);
     let abandoned = stored_run(&cluster, &failover);
     for act in [Act::Cordon(1), Act::DeletePod(1), Act::Promote(2)] {
         assert!(cluster.world.borrow_mut().act(act));
@@ -430,8 +435,7 @@ async fn a_suspended_undo_does_not_restore_the_primary_while_another_role_is_unk
     let (cluster, command) = (FakeCluster::default(), Command::Switchover(Safe, Selector));
     prepare(&cluster, command, Act::Wait).await;
     let plan = plan(&cluster, command);
-    let steps = plan.steps[..plan.point_of_no_return().unwrap()].to_vec();
-    assert_eq!(start(&cluster, &Plan { steps, ..plan.clone() }).await, End::Done);
+    assert_eq!(start(&cluster, &first_steps(&plan, plan.point_of_no_return().unwrap())).await, End::Done);
     let undo = planner::undo(&stored_run(&cluster, &plan), RunId("two".to_owned()), plan.made_at);
     let on_event = |event| {
         if matches!(event, Event::Retrying { .. }) {
@@ -461,7 +465,7 @@ async fn a_fence_is_in_effect_until_its_removal_is_done() {
     };
     let mut run = stored_run(&cluster, &plan);
     assert!(fences(&run).is_empty());
-    let step = plan.steps.iter().position(|step| matches!(step.effect, Effect::Fence { fenced: false, .. })).unwrap();
+    let step = plan.steps().position(|step| matches!(step.effect, Effect::Fence { fenced: false, .. })).unwrap();
     run.entries.retain(|entry| entry.event != JournalEvent::Done { step });
     assert_eq!(fences(&run), [true]);
 }

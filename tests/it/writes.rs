@@ -34,14 +34,14 @@ fn plan() -> Plan {
         summary: String::new(),
         notes: Vec::new(),
         confirmations: Vec::new(),
-        write_pause: None,
+        max_downtime: None,
         failed_at: None,
+        cleanup_notes: Vec::new(),
         interim_notes: Vec::new(),
         unreachable: Vec::new(),
-        can_wait_from: None,
         part_of: None,
         claims: Vec::new(),
-        steps: Vec::new(),
+        phases: Vec::new(),
     }
 }
 

@@ -60,7 +60,7 @@ fn a_former_primary_that_replays_the_binary_log_is_incomplete_and_no_candidate()
     db.run("scale-down maria --replicas 2");
     let up = ["scale-up", "maria", "--replicas", "3", "--delete-pvcs", "--unverified", "--allow", "split-brain"];
     db.namespace.refuses(&up, &["maria-2 may have been the primary"]);
-    let forced = db.try_run(&format!("{},own-writes", up.join(" ")));
+    let forced = db.try_run(&format!("{},consistency", up.join(" ")));
     assert!(forced.code == 5 && forced.stderr.contains("has skipped transactions"), "{forced:?}");
     db.run("undo maria --abandon");
     db.namespace.until_found("maria", "replica-incomplete");

@@ -38,6 +38,7 @@ fn members_are_migrated_with_network_volumes() {
     start(&namespace);
     a_replica_is_migrated_while_clients_write(&namespace);
     a_primary_switches_over_first(&namespace);
+    the_migration_after_a_switchover_is_resumed(&namespace);
     namespace.changes(&["promote", "db", "--to", "0", "--yes"]);
     an_interrupted_migration_is_resumed_on_the_only_schedulable_node(&namespace);
     the_documented_roles_are_sufficient_and_volume_attachments_must_be_readable(&namespace);
@@ -110,6 +111,24 @@ fn a_primary_switches_over_first(namespace: &Namespace) {
     assert_ne!(node_of(&report, "db-0"), source.name);
     assert_ne!(row(&report, "db-0")["role"]["value"], "primary");
     proves("a primary is migrated after a switchover");
+}
+
+fn the_migration_after_a_switchover_is_resumed(namespace: &Namespace) {
+    let report = namespace.until_ready("db", 3);
+    let primary =
+        rows(&report).iter().find(|row| row["role"]["value"] == "primary").expect("a primary")["pod"].as_str().unwrap();
+    let source = Node::new(&node_of(&report, primary));
+    let _uncordoned = source.uncordoned_at_end();
+    let mut asked = Running::at_terminal(namespace, &["migrate", primary]);
+    asked.wait_for_output("[y/N]");
+    asked.answer("y");
+    asked.wait_for_output("run these 3 steps");
+    asked.answer("n");
+    let declined = asked.end();
+    assert!(declined.code == 5 && declined.combined().contains("kubectl stateful resume db"), "{declined:?}");
+    namespace.changes(&["resume", "db", "--yes"]);
+    assert_ne!(node_of(&namespace.until_ready("db", 3), primary), source.name);
+    proves("resume migrates the old primary after its switchover");
 }
 
 fn an_interrupted_migration_is_resumed_on_the_only_schedulable_node(namespace: &Namespace) {

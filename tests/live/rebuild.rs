@@ -140,7 +140,7 @@ fn the_last_copy_is_kept_if_the_master_loses_its_volume_during_a_migration() {
     let _uncordoned = source.uncordoned_at_end();
     namespace.exec("redis-1", &["sed", "-i", "/^replicaof/d", "/data/redis.conf"]).ok();
     for command in ["migrate", "restart"] {
-        namespace.refuses(&[command, "redis-1"], &["has no replicaof", "role-reset"]);
+        namespace.refuses(&[command, "redis-1"], &["has no replicaof", "--allow split-brain"]);
     }
     redis_cli(&namespace, "redis-1", "CONFIG REWRITE");
     proves("a replica whose role is only in memory is not stopped");

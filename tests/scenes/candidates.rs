@@ -7,6 +7,7 @@ use crate::postgres::{on_three_nodes, postgres};
 use crate::promotions::{postgres_answer, redis_state};
 use crate::recorded;
 use crate::scene::Scene;
+use crate::scene::steps_of;
 
 const PROMOTE: [&str; 4] = ["promote", "db", "--to", "1"];
 
@@ -53,7 +54,7 @@ fn the_pod_of_the_old_primary_is_replaced_if_the_kubelet_would_delay_its_restart
     let scene = postgres();
     let deletes_pod = |path: &str| {
         let plan = scene.plan(&[&PROMOTE[..], &["--wait-for-restart", path]].concat());
-        plan["steps"].as_array().unwrap().iter().any(|step: &Value| step["effect"].to_string().contains("deletePod"))
+        steps_of(&plan).as_array().unwrap().iter().any(|step: &Value| step["effect"].to_string().contains("deletePod"))
     };
     assert!(!deletes_pod("never"));
     let status = json!({
@@ -75,7 +76,7 @@ fn a_failover_reports_when_writes_resume_and_redirects_clients_again_after_its_p
     scene.cluster(|cluster| cluster.max_pods = 2);
     let failover = [&PROMOTE[..], &["--failover", "--accept-loss", "any", "--allow", "node-off"]].concat();
     let plan = scene.plan(&failover);
-    let last = plan["steps"].as_array().unwrap().last().unwrap();
+    let last = steps_of(&plan).as_array().unwrap().last().unwrap().clone();
     assert!(last["effect"].to_string().contains("setServiceSelector"), "{last}");
     let running = scene.start(&[&failover[..], &["--yes"]].concat());
     running.wait_for_text("after db-0 became NotReady");
@@ -95,7 +96,7 @@ fn no_client_is_sent_to_a_mariadb_candidate_before_it_is_the_primary() {
     scene.exec(|_, call| prints(recorded(&format!("mariadb/10.11.18/healthy-{}.txt", call.pod))));
     let plan = scene.plan(&PROMOTE);
     let position = |text: &str| {
-        plan["steps"].as_array().unwrap().iter().position(|step| step["effect"].to_string().contains(text))
+        steps_of(&plan).as_array().unwrap().iter().position(|step| step["effect"].to_string().contains(text))
     };
     assert!(position("mysql.promote").unwrap() < position("setServiceSelector").unwrap(), "{plan}");
 }
@@ -152,7 +153,7 @@ fn a_failover_names_an_unreachable_replica_and_continues_without_it_on_request()
     let failover = [&PROMOTE[..], &["--failover", "--allow", "data-loss"]].concat();
     let plan = scene.plan(&failover);
     assert!(plan["notes"].to_string().contains("db-2 cannot be reached, and may have data that db-1 lacks"), "{plan}");
-    assert!(!plan["steps"].to_string().contains("db-2"), "{plan}");
+    assert!(!steps_of(&plan).to_string().contains("db-2"), "{plan}");
 
     let selector = json!({"statefulset.kubernetes.io/pod-name": "db-2"});
     scene.add("services", json!({"metadata": {"name": "db-primary"}, "spec": {"selector": selector}}));

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use crate::exec::{fails, prints};
 use crate::scene::Scene;
+use crate::scene::steps_of;
 use crate::{assert_fixed, recorded};
 
 /// Returns a section of a recording; each starts with `== NAME`.
@@ -28,7 +29,7 @@ fn drained_node_is_decommissioned_before_removal() {
     });
     let output = scene.run(&["scale-down", "ca", "--replicas", "1", "--dry-run", "-o", "json"]);
     let steps =
-        serde_json::from_str::<Value>(&output.stdout).ok().and_then(|plan| plan["steps"].as_array().map(Vec::len));
+        serde_json::from_str::<Value>(&output.stdout).ok().and_then(|plan| steps_of(&plan).as_array().map(Vec::len));
     // With a single step, the StatefulSet is scaled without a decommission.
     let is_fixed = output.code == Some(4) || steps.is_some_and(|steps| steps > 1);
     assert_fixed("a drained node counts as decommissioned", is_fixed, output);

@@ -2,6 +2,7 @@
 
 use crate::exec::{prints, sections};
 use crate::scene::Scene;
+use crate::scene::steps_of;
 use crate::{assert_fixed, recorded};
 
 /// The node list of three regions with three nodes each. Every region has its own namespace with `statefulset/cockroachdb`.
@@ -25,7 +26,7 @@ fn node_of_this_region_is_decommissioned() {
     scene.add_stateful_set("cockroachdb", "cockroachdb/cockroach:v24.1.8", 3);
     scene.exec(|_, call| call.args().is_empty().then(|| prints(sections([("nodes", three_regions().as_str())])))?);
     let plan = scene.plan(&["scale-down", "cockroachdb", "--replicas", "2", "--unverified"]);
-    let steps = plan["steps"].to_string();
+    let steps = steps_of(&plan).to_string();
     assert!(steps.contains("decommission"), "{steps}");
     assert_fixed("a node of another region is decommissioned", !steps.contains("\"9\""), steps);
 }

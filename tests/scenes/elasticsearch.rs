@@ -6,6 +6,7 @@ use crate::assert_fixed;
 use crate::exec::{fails, prints};
 use crate::report::{codes, finding, short};
 use crate::scene::Scene;
+use crate::scene::steps_of;
 
 /// The state of a cluster, the same for every node.
 pub(crate) struct Cluster {
@@ -106,7 +107,7 @@ fn last_node_of_a_tier_is_drained_through_another_statefulset_or_not_removed() {
     let excludes = |step: &&Value| {
         step["effect"].to_string().contains("exclude") && step["effect"].to_string().contains("es-warm-0")
     };
-    let drain = plan["steps"].as_array().unwrap().iter().rfind(excludes).unwrap()["effect"].to_string();
+    let drain = steps_of(&plan).as_array().unwrap().iter().rfind(excludes).unwrap()["effect"].to_string();
     assert!(drain.contains("es-hot-0"), "{drain}");
 }
 

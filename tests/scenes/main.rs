@@ -91,6 +91,7 @@ mod sample;
 mod scale_up;
 mod security;
 mod sentinel;
+mod sequences;
 mod status;
 mod storage;
 mod sweep;

@@ -9,6 +9,7 @@ use crate::postgres::{on_three_nodes, postgres};
 use crate::recorded;
 use crate::routes::add_write_service;
 use crate::scene::Scene;
+use crate::scene::steps_of;
 
 /// The result of a command in PostgreSQL. Changes succeed without an effect, and the slots that a switchover needs exist.
 pub(crate) fn postgres_answer(call: &Call, unresponsive: &[usize]) -> Option<Answer> {
@@ -197,7 +198,7 @@ fn a_redis_master_is_not_restarted_with_older_data_than_its_replicas() {
     assert_eq!(fence["next"], "kubectl stateful promote redis --failover -n shop");
     let failover = scene.plan(&["promote", "redis", "--failover", "--to", "1"]);
     let fences = |step: &Value| step["effect"].to_string().contains(r#""fenced":true"#);
-    assert!(!failover["steps"].as_array().unwrap().iter().any(fences), "its undo would remove the taint");
+    assert!(!steps_of(&failover).as_array().unwrap().iter().any(fences), "its undo would remove the taint");
 }
 
 #[test]
@@ -387,7 +388,7 @@ fn a_master_without_persistence_is_migrated_only_after_a_switchover() {
     });
     let allowing = |words| scene.run(&[&MIGRATE[..], &["--allow", words]].concat());
     assert!(allowing("downtime").expect_exit(4).contains("pod/redis-0 does not persist data"));
-    allowing("downtime,empty-primary").expect_exit(0);
+    allowing("downtime,data-loss").expect_exit(0);
     assert!(scene.run(&MIGRATE).expect_exit(0).contains("Two plans follow"));
 }
 
@@ -401,7 +402,7 @@ fn neither_a_script_in_the_arguments_nor_the_running_settings_prove_how_redis_re
     });
     assert!(scene.run(&["restart", "redis", "--dry-run"]).expect_exit(4).contains("has its own command"));
     let in_place = scene.run(&["migrate", "redis-0", "--allow", "downtime", "--dry-run"]);
-    assert!(in_place.expect_exit(4).contains("empty-primary"));
+    assert!(in_place.expect_exit(4).contains("--allow data-loss"));
 }
 
 #[test]

@@ -49,7 +49,7 @@ fn scaling_to_zero_is_refused_if_the_data_is_on_no_pvc() {
     let pod = json!({"spec": {"containers": [container], "volumes": [{"name": "scratch", "emptyDir": {}}]}});
     scene.patch("statefulsets/db", json!({"spec": {"template": pod}}));
     let to_zero = ["scale-down", "db", "--replicas", "0", "--to-zero", "--allow", "redundancy"];
-    assert_refused(&scene, &to_zero, &["outside of PVCs", "ephemeral"]);
+    assert_refused(&scene, &to_zero, &["outside of PVCs", "--allow data-loss"]);
 }
 
 #[test]
@@ -228,7 +228,7 @@ fn removal_of_the_primary() {
         let recording = recorded(&format!("postgres/15/healthy-{}.json", other(&call.pod)));
         prints(other(&recording))
     });
-    assert_refused(&scene, &TO_TWO, &["db-2 is the primary", "kubectl stateful promote db"]);
+    assert_refused(&scene, &TO_TWO, &["db-2 is the primary", "a switchover is not possible"]);
 }
 
 #[test]

@@ -125,3 +125,23 @@ fn scale_down_suggests_no_switchover_that_would_be_refused() {
     let refused = scene.run(&["scale-down", "db", "--replicas", "0", "--to-zero", "--yes"]).expect_exit(4);
     assert!(refused.contains("a switchover is not possible") && !refused.contains("stateful promote"), "{refused:?}");
 }
+
+#[test]
+fn a_governing_service_with_an_address_is_a_route() {
+    let scene = two_sets();
+    let labels = json!({"labels": {"tier": "first"}});
+    scene.patch("statefulsets/db", json!({"spec": {"template": {"metadata": labels}}}));
+    scene.patch("pods/db-0", json!({"metadata": labels}));
+    scene.patch("services/db", json!({"spec": {"selector": labels["labels"], "clusterIP": "10.96.0.9"}}));
+    add_write_service(&scene, "db-0");
+    assert_no_promotion(&scene, &[], &format!("kubectl set selector service db {POD_NAME}=db-0 -n shop"));
+}
+
+#[test]
+fn downtime_does_not_accept_the_writes_that_other_sentinels_may_discard() {
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
+    scene.exec(|_, call| prints(redis_state(call, &[1]).replace("== sentinels\n0", "== sentinels\n3")));
+    let refused = scene.run(&["restart", "redis-1", "--allow", "downtime", "--yes"]).expect_exit(4);
+    assert!(refused.contains("make them promote another member first"), "{refused:?}");
+    assert_eq!(scene.changes(), [""; 0]);
+}

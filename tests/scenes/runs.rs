@@ -4,6 +4,7 @@ use serde_json::json;
 
 use crate::report::finding;
 use crate::scene::Scene;
+use crate::scene::steps_of;
 
 const SCALE_DOWN: [&str; 7] = ["scale-down", "q", "--replicas", "1", "--allow", "data-loss", "--yes"];
 
@@ -24,7 +25,7 @@ fn run_is_journaled_and_can_be_undone() {
     let [journal] = journals.as_slice() else { panic!("one journal: {journals:?}") };
     let stored = scene.object(&format!("configmaps/{journal}"));
     let stored: serde_json::Value = serde_json::from_str(stored["data"]["plan"].as_str().unwrap()).unwrap();
-    assert_eq!(stored["steps"], plan["steps"], "the shown plan is the executed plan");
+    assert_eq!(stored["phases"], plan["phases"], "the shown plan is the executed plan");
     scene.run(&["history", "q"]).expect_exit(0);
 
     scene.run(&["undo", "q", "--yes"]).expect_exit(0);
@@ -81,7 +82,7 @@ fn scaling_down_is_irreversible_if_kubernetes_deletes_the_pvcs() {
     scene.patch("statefulsets/q", json!({"spec": {"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}}));
     let plan = scene.plan(&[&SCALE_DOWN[..6], &["--delete-pvcs"]].concat());
     assert_eq!(
-        plan["steps"][0]["undo"]["impossible"]["why"],
+        steps_of(&plan)[0]["undo"]["impossible"]["why"],
         "Kubernetes deletes the PVCs of q-2 (whenScaled: Delete)"
     );
 }

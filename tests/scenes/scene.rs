@@ -318,3 +318,8 @@ pub(crate) fn stateful_set(name: &str, image: &str, replicas: u32) -> Value {
         "status": {"currentRevision": "one", "updateRevision": "one"},
     })
 }
+
+/// The steps of all phases of a plan, as one array.
+pub(crate) fn steps_of(plan: &Value) -> Value {
+    plan["phases"].as_array().unwrap().iter().flat_map(|phase| phase["steps"].as_array().unwrap().clone()).collect()
+}

@@ -2,6 +2,7 @@
 
 use crate::exec::{prints, sections};
 use crate::scene::Scene;
+use crate::scene::steps_of;
 use crate::{assert_fixed, recorded};
 
 const ZONES: [&str; 3] = ["yb-demo-us-central1-a", "yb-demo-us-central1-b", "yb-demo-us-central1-c"];
@@ -43,7 +44,7 @@ fn server_of_this_zone_is_excluded() {
         ]))
     });
     let plan = scene.plan(&["scale-down", "yb-tserver", "--replicas", "1", "--unverified"]);
-    let steps = plan["steps"].to_string();
+    let steps = steps_of(&plan).to_string();
     assert!(steps.contains("change_blacklist"), "{steps}");
     assert_fixed("the server of another zone is excluded", !steps.contains(ZONES[0]), steps);
 }

@@ -4,6 +4,7 @@ mod outline;
 mod recovery;
 mod report;
 mod rolling;
+mod sequence;
 mod snapshots;
 mod storage;
 mod trust;
@@ -17,6 +18,7 @@ use tokio::time::Instant;
 
 use self::recovery::should_roll_back;
 pub(super) use self::rolling::Rolling;
+pub(super) use self::sequence::{Next, Runs, unless_interrupted};
 use super::Context;
 use super::journal_args::{
     JournalArgs, LOCAL_HINT, journal_failure, resume_hint, warn_unreadable_journals, with_recovery_hints,
@@ -32,6 +34,7 @@ use crate::plan::{
 use crate::ui::Written;
 use crate::view::{Screen, json, plan};
 use crate::{phrase, planner};
+use itertools::Itertools;
 
 /// The hint for a missing permission.
 pub(super) const RBAC_HINT: &str = "docs/rbac.md lists the permissions for this command";
@@ -130,43 +133,54 @@ impl Change<'_> {
     where
         F: AsyncFn() -> Result<Plan, Failure>,
     {
-        let build_plan = async || self.complete(Box::pin(build_plan()).await?);
         let mut journals = self.context.journals(self.cluster, workload, &self.args.journal_args).await;
+        let Some(approved) = Box::pin(self.approve(&mut journals, build_plan)).await? else { return Ok(()) };
+        self.run_plan(&approved, &journals, &Interrupt::default()).await
+    }
+
+    /// Shows a plan and asks for confirmation, until the confirmed plan is the current one; `None` in a dry run.
+    pub(super) async fn approve<F>(
+        &self,
+        journals: &mut Journals<'_>,
+        build_plan: F,
+    ) -> Result<Option<Approved>, Failure>
+    where
+        F: AsyncFn() -> Result<Plan, Failure>,
+    {
+        let build_plan = async || self.complete(Box::pin(build_plan()).await?);
         // Check for an unfinished run before planning: its partial changes could cause a misleading refusal.
-        let cluster_unreadable = self.ensure_no_unfinished_run(&journals, None).await?;
+        let cluster_unreadable = self.ensure_no_unfinished_run(journals, None).await?;
         warn_unreadable_journals(&self.context.ui, cluster_unreadable.as_deref());
-        let first = build_plan().await?;
-        journals.include(first.statefulsets().cloned());
-        journals.focus(first.workload.clone());
-        if !first.others.is_empty() {
-            self.ensure_no_unfinished_run(&journals, None).await?;
+        let mut plan = build_plan().await?;
+        journals.switch_to(&plan);
+        if !plan.others.is_empty() {
+            self.ensure_no_unfinished_run(journals, None).await?;
         }
-        self.check_permissions(&first, &journals).await?;
-        let mut snapshots = self.plan_snapshots(&first).await?;
+        self.check_permissions(&plan, journals).await?;
+        let mut snapshots = self.plan_snapshots(&plan).await?;
         // Only here: a dry run makes every check of the real run.
         if let Some(dry_run) = self.args.dry_run {
-            return Box::pin(self.show(&first, |screen| self.draw(snapshots.as_ref(), &first, screen), dry_run)).await;
+            Box::pin(self.show(&plan, |screen| self.draw(snapshots.as_ref(), &plan, screen), dry_run)).await?;
+            return Ok(None);
         }
-        let mut plan = first;
-        let approved = loop {
+        loop {
             let consent = self.confirm_plan(&plan, |screen| self.draw(snapshots.as_ref(), &plan, screen))?;
             if let Some(snapshots) = snapshots.take() {
-                self.run_plan(&snapshots.approve(consent), &journals, &Interrupt::default()).await?;
+                self.run_plan(&snapshots.approve(consent), journals, &Interrupt::default()).await?;
             }
             // Plan again, because the cluster may have changed while the prompt was open.
             let fresh = build_plan().await?;
             if fresh.is_equivalent(&plan) {
-                self.ensure_no_unfinished_run(&journals, None).await?;
-                break plan.approve(consent);
+                self.ensure_no_unfinished_run(journals, None).await?;
+                return Ok(Some(plan.approve(consent)));
             }
             self.report_plan_changes(&plan, &fresh)?;
             plan = fresh;
-        };
-        self.run_plan(&approved, &journals, &Interrupt::default()).await
+        }
     }
 
     /// Opens the journal of a new run, and runs it.
-    pub(super) async fn run_plan(
+    async fn run_plan(
         &self,
         approved: &Approved,
         journals: &Journals<'_>,
@@ -188,8 +202,7 @@ impl Change<'_> {
             planner::require_verified_engine(Plan { probe_timeout: self.probe_timeout, ..plan }, self.unverified)
                 .map_err(|refusal| self.refusal_failure(&refusal))?;
         planner::validate(&plan).map_err(|why| {
-            Failure::new(FailureKind::Refused, format!("nothing was changed: {why}"))
-                .hint("the value comes from a member, which may be misconfigured or compromised")
+            Failure::refused(why).hint("the value comes from a member, which may be misconfigured or compromised")
         })?;
         Ok(plan)
     }
@@ -197,14 +210,14 @@ impl Change<'_> {
     /// Prints the differences between the confirmed plan and the current one. Fails with `--yes`, or if the StatefulSet was recreated.
     fn report_plan_changes(&self, before: &Plan, now: &Plan) -> Result<(), Failure> {
         let ui = &self.context.ui;
-        let refused = |message: &str| Failure::new(FailureKind::Refused, format!("nothing was changed: {message}"));
         if now.workload != before.workload {
-            return Err(refused("the StatefulSet was deleted and recreated"));
+            return Err(Failure::refused("the StatefulSet was deleted and recreated"));
         }
         ui.warn("the cluster changed since the plan was made:");
         ui.print_stderr(&plan::changes(before, now, &ui.stderr_screen()));
         if self.args.yes {
-            return Err(refused("the plan is out of date").hint("run the command again when the StatefulSet is stable"));
+            return Err(Failure::refused("the plan is out of date")
+                .hint("run the command again when the StatefulSet is stable"));
         }
         Ok(())
     }
@@ -254,14 +267,21 @@ impl Change<'_> {
             let found = Box::pin(target.observe(RequiredReads::default())).await;
             found.is_ok_and(|snapshot| snapshot.workloads.iter().all(|set| set.meta.uid != run.plan.workload.uid))
         };
+        // A run that is ended leaves the rest of its sequence to do.
+        let continues = |failure: Failure| {
+            let hint = resume_hint(&journals.workload, journals.location);
+            if run.plan.part_of.is_none() || failure.hints.contains(&hint) { failure } else { failure.hint(hint) }
+        };
         match outcome {
             Ok(()) => self.report_done(&run),
             Err(stop) if !run.plan.is_recreation() && is_deleted().await => {
                 Err(report::orphaned_run_failure(&stop, &run))
             }
-            Err(stop) if should_roll_back(&run, &stop) => self.roll_back(&stop, &run, journals).await,
-            Err(StopReason::Failed { why, .. }) if run.is_restart_without_leftovers() => {
-                self.close_failed_restart(&run, &why, journals).await
+            Err(stop) if should_roll_back(&run, &stop) => {
+                self.roll_back(&stop, &run, journals).await.map_err(continues)
+            }
+            Err(StopReason::Failed { why, .. }) if run.has_nothing_to_revert() => {
+                self.close_failed_restart(&run, &why, journals).await.map_err(continues)
             }
             Err(StopReason::Pending { step, why }) => self.report_pending(step, &why, &run, journals),
             Err(stop) => Err(self.stop_failure(&stop, &run, journals)),
@@ -301,8 +321,8 @@ impl Change<'_> {
         let target = LiveCluster::new(self.cluster, shown, self.context.now);
         let replicas_before =
             |effect: &Effect| if let Effect::SetReplicas { from, .. } = effect { Some(*from) } else { None };
-        let replicas = shown.steps.iter().find_map(|step| replicas_before(&step.effect)).unwrap_or_default();
-        for step in &shown.steps {
+        let replicas = shown.steps().find_map(|step| replicas_before(&step.effect)).unwrap_or_default();
+        for step in shown.steps() {
             let mut effect = step.effect.clone();
             if let Effect::SetReplicas { from, to: _ } = &mut effect {
                 *from = replicas;
@@ -349,7 +369,7 @@ impl Change<'_> {
 
     /// Checks all permissions that the plan and its journal need, before anything changes.
     pub(super) async fn check_permissions(&self, plan: &Plan, journals: &Journals<'_>) -> Result<(), Failure> {
-        let mut needed: Vec<Permission> = plan.steps.iter().flat_map(|step| step.effect.permissions()).collect();
+        let mut needed: Vec<Permission> = plan.steps().flat_map(|step| step.effect.permissions()).collect();
         let of_journal = journals.permissions();
         needed.extend(of_journal.clone());
         needed.sort();
@@ -359,27 +379,27 @@ impl Change<'_> {
             let namespace =
                 if of_journal.contains(permission) { &journals.storage_namespace() } else { &plan.workload.namespace };
             if !self.cluster.is_allowed(namespace, permission).await? {
-                missing.push(permission.to_string());
+                missing.push(permission);
             }
         }
         if missing.is_empty() {
             return Ok(());
         }
-        let message = format!("nothing was changed: missing permission to {}", missing.join(", "));
-        let failure = Failure::new(FailureKind::Unreachable, message).hint(RBAC_HINT);
-        let journal = missing.iter().all(|one| one.contains("configmaps") || one.contains("leases"));
+        let message = format!("missing permission to {}", missing.iter().join(", "));
+        let failure = Failure::unchanged(FailureKind::Unreachable, message).hint(RBAC_HINT);
+        let journal = missing.iter().all(|one| of_journal.contains(one));
         Err(if journal { failure.hint(LOCAL_HINT) } else { failure })
     }
 
     fn confirm_plan(&self, shown: &Plan, draw: impl Fn(&Screen) -> String) -> Result<Consent, Failure> {
         let ui = &self.context.ui;
         ui.print_stderr(&draw(&ui.stderr_screen()));
-        let question = match shown.steps.len() {
+        let question = match shown.step_count() {
             1 => "run this step".to_owned(),
             steps => format!("run these {steps} steps"),
         };
         let consent = self.consent(shown, &question)?;
-        let words = shown.confirmations.iter().cloned().chain(deletion_confirmations(&shown.steps));
+        let words = shown.confirmations.iter().cloned().chain(deletion_confirmations(shown.steps()));
         self.confirm_words(consent, &self.place([&shown.workload.namespace]), words)?;
         Ok(consent)
     }
@@ -394,10 +414,7 @@ impl Change<'_> {
         for Confirmation { statement, word } in words.filter(|_| !matches!(consent, Consent::Flag)) {
             let typed = self.context.ui.prompt_text(&format!("{statement}: type {word} to confirm {place}"))?;
             if typed.as_deref() != Some(word.as_str()) {
-                return Err(Failure::new(
-                    FailureKind::Refused,
-                    format!("nothing was changed: the input does not match {word}"),
-                ));
+                return Err(Failure::refused(format!("the input does not match {word}")));
             }
         }
         Ok(())
@@ -421,8 +438,9 @@ impl Change<'_> {
             return Ok(Consent::Flag);
         }
         if !ui.can_ask() {
-            return Err(Failure::new(FailureKind::Refused, "nothing was changed: no terminal to confirm on")
-                .hint("pass --yes to run the plan without confirmation"));
+            return Err(
+                Failure::refused("no terminal to confirm on").hint("pass --yes to run the plan without confirmation")
+            );
         }
         if ui.confirm(&format!("{question} {place}?"))? { Ok(Consent::Prompt) } else { Err(not_confirmed()) }
     }
@@ -430,7 +448,10 @@ impl Change<'_> {
 
 /// The failure for every answer that is not a yes.
 pub(super) fn not_confirmed() -> Failure {
-    Failure::new(FailureKind::Refused, "not confirmed: nothing was changed")
+    Failure {
+        cause: Some("not confirmed".into()),
+        ..Failure::new(FailureKind::Refused, "not confirmed: nothing was changed")
+    }
 }
 
 /// Returns a confirmation for each PVC or PV that the steps delete.
@@ -454,7 +475,6 @@ pub(super) fn accept(
         let Objection { rule, measured, hint, .. } = remaining.swap_remove(0);
         let force = rule.allow().map(|word| format!("override with --allow {word}"));
         let hint = hint.into_iter().chain(force).reduce(|condition, force| format!("{condition}, {force}"));
-        hint.into_iter()
-            .fold(Failure::new(FailureKind::Refused, format!("nothing was changed: {measured}")), Failure::hint)
+        hint.into_iter().fold(Failure::refused(measured), Failure::hint)
     })
 }

@@ -8,8 +8,8 @@ use crate::journal::Journals;
 use crate::model::{Objection, Overrides, PodName, Rule, Snapshot};
 use crate::phrase::kubectl;
 use crate::plan::{
-    Check, Confirmation, Consent, Effect, Goal, JournalEvent, OUTDATED_DATA_LOSS, Plan, Progress, Relocation,
-    RequiredReads, ResizeEffect, Run, Stage, Step, VolumeChoice,
+    Confirmation, Consent, Goal, JournalEvent, OUTDATED_DATA_LOSS, OnFailure, OnInterruption, Plan, Progress,
+    Relocation, RequiredReads, Resized, Run, Stage, VolumeChoice, WorkloadRef,
 };
 use crate::planner;
 use crate::view::{Screen, plan};
@@ -27,9 +27,9 @@ impl Change<'_> {
         interrupt: &Interrupt,
     ) -> Result<(), Failure> {
         let ui = &self.context.ui;
-        let remaining = run.plan.steps.iter().enumerate().filter(|(index, _)| run.progress(*index) != Progress::Done);
+        let remaining = run.plan.steps().enumerate().filter(|(index, _)| run.progress(*index) != Progress::Done);
         let effects: Vec<_> = remaining.clone().map(|(_, step)| &step.effect).collect();
-        let mut plan = Plan { volume: volume.or(run.plan.volume), ..run.plan.clone() };
+        let mut plan = planner::choose_volume(run.plan.clone(), volume);
         let scope = accept(overrides, self.check_scope(&run.plan, &effects, run, journals).await?);
         plan.accepted
             .extend(scope.map_err(|failure| failure.hint(abandon_hint(&journals.workload, journals.location)))?);
@@ -41,8 +41,8 @@ impl Change<'_> {
             return self.show(&run.plan, draw, dry_run).await;
         }
         self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
-        if run.is_before_fencing() {
-            return Err(refused(OUTDATED_DATA_LOSS).hint(undo_hint(&journals.workload, journals.location)));
+        if run.is_expired() {
+            return Err(Failure::refused(OUTDATED_DATA_LOSS).hint(undo_hint(&journals.workload, journals.location)));
         }
         let check_roles = async || {
             if let Goal::Undo { of } = &run.plan.goal {
@@ -59,8 +59,8 @@ impl Change<'_> {
         if matches!(volume, Some(VolumeChoice::Old | VolumeChoice::New)) {
             ui.warn("if the member uses another volume, it is evicted and restarts without the data on it; that volume is retained");
         }
-        if let Some(rolling) = &run.plan.part_of {
-            ui.status(&format!("the rest of the {} is shown after this run", rolling.kind.noun()));
+        if let Some(sequence) = &run.plan.part_of {
+            ui.status(&format!("the rest of the {} is shown after this run", sequence.noun()));
         }
         let consent = self.consent(&run.plan, "continue the run")?;
         let place = self.place([&run.plan.workload.namespace]);
@@ -85,7 +85,7 @@ impl Change<'_> {
         (overrides, volume): (&Overrides, Option<VolumeChoice>),
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
-        if run.is_restart_without_leftovers() || super::rolling::is_irreversible(run) {
+        if run.has_nothing_to_revert() {
             return self.undo_restart(run, journals).await;
         }
         let mut undo = Plan { volume, ..self.plan_undo(run) };
@@ -105,7 +105,7 @@ impl Change<'_> {
             return self.show(&undo, draw, dry_run).await;
         }
         self.check_permissions(&undo, journals).await?;
-        let consent = if undo.steps.is_empty() { Consent::Earlier } else { self.confirm_plan(&undo, draw)? };
+        let consent = if undo.phases.is_empty() { Consent::Earlier } else { self.confirm_plan(&undo, draw)? };
         // The confirmation may have taken an hour.
         if matches!(consent, Consent::Prompt) {
             check(&undo, &undo.overrides()).await?;
@@ -116,10 +116,10 @@ impl Change<'_> {
     /// Refuses to restore a primary while another member may accept writes. This cannot be a precondition of a step, because the
     /// undo itself restarts members.
     async fn check_roles(&self, undo: &Plan, run: &Run, find_writer: FindWriter) -> Result<Option<Objection>, Failure> {
-        let Some(primary) = planner::restored_primary(run) else { return Ok(None) };
+        let Some(primary) = run.restored_primary() else { return Ok(None) };
         let reads = RequiredReads { pods: true, members: true, ..RequiredReads::default() };
         let snapshot = Box::pin(LiveCluster::new(self.cluster, undo, self.context.now).observe(reads)).await?;
-        Ok(find_writer(undo, &snapshot, &primary).map(|why| {
+        Ok(find_writer(undo, &snapshot, primary).map(|why| {
             Rule::NotPromoted
                 .unknown(format!("{primary} could become a second primary: {why}"))
                 .hint("if that member was not promoted")
@@ -143,7 +143,7 @@ impl Change<'_> {
         if let Some(irreversible) = planner::check_reversible(run, undo) {
             return Ok(vec![irreversible]);
         }
-        let effects: Vec<_> = undo.steps.iter().map(|step| &step.effect).collect();
+        let effects: Vec<_> = undo.steps().map(|step| &step.effect).collect();
         let mut found = Vec::from_iter(self.check_scope(undo, &effects, run, journals).await?);
         found.extend(planner::undo_risks(run, undo));
         let Ok(accepted) = overrides.accept(found.clone()) else { return Ok(found) };
@@ -159,7 +159,7 @@ impl Change<'_> {
                 run.plan.id, later.plan.goal
             ))
         }));
-        if !undo.steps.is_empty() {
+        if !undo.phases.is_empty() {
             found.extend(self.check_roles(undo, run, find_writer).await?);
         }
         Ok(found)
@@ -172,7 +172,7 @@ impl Change<'_> {
         consent: Consent,
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
-        if undo.steps.is_empty() {
+        if undo.phases.is_empty() {
             close(run, JournalEvent::Undone { by: undo.id }, journals).await?;
             self.context.ui.status(&format!("run {} is ended, and has nothing to undo", run.plan.id));
             return Ok(());
@@ -215,8 +215,7 @@ impl Change<'_> {
         close(run, JournalEvent::Abandoned, journals).await?;
         ui.status(&format!("run {} is abandoned: its remaining steps will not run", run.plan.id));
         if let Goal::Undo { .. } = run.plan.goal {
-            let remaining =
-                run.plan.steps.iter().enumerate().filter(|(index, _)| run.progress(*index) != Progress::Done);
+            let remaining = run.plan.steps().enumerate().filter(|(index, _)| run.progress(*index) != Progress::Done);
             remaining.for_each(|(_, step)| ui.status(&format!("  not done: {}", step.effect)));
         } else {
             for effect in run.lasting_effects() {
@@ -257,13 +256,13 @@ impl Change<'_> {
             claim.meta.name, relocation.member
         );
         let (workload, location) = (&journals.workload, journals.location);
-        let failure = refused(&why).hint(resume_hint(workload, location));
+        let failure = Failure::refused(why).hint(resume_hint(workload, location));
         Err(if run.is_closed() { failure } else { failure.hint(undo_hint(workload, location)) })
     }
 
     /// Undoes a run that has just stopped. The confirmation of the plan also covers this undo.
     pub(super) async fn roll_back(&self, stop: &StopReason, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
-        // `resume` still continues a rolling restart after this.
+        // `resume` still continues its sequence after this.
         let undo = Plan { part_of: run.plan.part_of.clone(), ..self.plan_undo(run) };
         // Runs often stop because a member has failed. The unknown role of that member must not prevent restoring the primary.
         let find_writer: FindWriter = if run.has_just_paused_writes((self.context.now)()) {
@@ -303,42 +302,60 @@ pub(super) async fn close(run: &Run, event: JournalEvent, journals: &Journals<'_
     Ok(())
 }
 
-/// Whether a stopped run is undone automatically. This is the case if it has taken a member down, has prepared the demotion of
-/// the primary, or cannot be resumed.
+/// Whether a run that has stopped is undone at once.
 pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
+    let must_not_wait = run.on_interruption() != OnInterruption::Resume;
     match stop {
-        StopReason::Failed { step, .. } if matches!(run.plan.goal, Goal::Migrate { .. }) => {
-            let is_down = run.plan.write_pause.is_some_and(|pause| (pause.first..pause.last).contains(step));
-            // During the swap, the first check of the undo refuses if the member may have started on its new volumes.
-            is_down && run.irreversible_reason().is_none()
-        }
-        StopReason::Failed { .. } | StopReason::Interrupted { .. } if run.is_before_fencing() => true,
-        // The first check of the undo refuses if the StatefulSet is deleted.
-        StopReason::Failed { .. } if run.plan.is_recreation() => run.irreversible_reason().is_none(),
-        // A pending resize could take effect at any time.
-        StopReason::Failed { step, .. }
-            if matches!(
-                run.plan.steps.get(*step),
-                Some(Step { effect: Effect::Resize(ResizeEffect::Pod { .. }), .. })
-            ) =>
-        {
-            !run.is_closed()
-        }
-        StopReason::Failed { step, .. } if run.plan.steps.get(*step).is_some_and(measures_data_loss) => true,
-        // The preconditions of a batch fail at its last step.
         StopReason::Failed { step, .. } => {
-            run.is_before_switchover() || run.switchover_step().is_some_and(|promotion| *step <= promotion)
+            let rolls_back = run.plan.phase_of(*step).is_some_and(|phase| phase.on_failure == OnFailure::RollBack);
+            must_not_wait || rolls_back && run.irreversible_reason().is_none()
         }
-        StopReason::Interrupted { .. } => run.is_before_switchover(),
+        StopReason::Interrupted { .. } => must_not_wait,
         StopReason::Pending { .. } | StopReason::Journal { .. } => false,
     }
 }
 
-/// Whether a step measures the data loss again. Once its pod is deleted, it cannot be repeated.
-fn measures_data_loss(step: &Step) -> bool {
-    step.requires.iter().any(|check| matches!(check, Check::DataLossAtMost { .. }))
-}
+impl Change<'_> {
+    /// Ends the run of a member that did not come back. It has nothing to revert, and must not block the repair.
+    pub(super) async fn close_failed_restart(
+        &self,
+        run: &Run,
+        why: &str,
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
+        close(run, JournalEvent::Abandoned, journals).await?;
+        let effect =
+            if run.plan.goal == Goal::Resize(Resized::Volumes) { "PVC was changed" } else { "member was restarted" };
+        let message = format!("{} failed, and no further {effect}: {why}", run.plan.goal);
+        let status = kubectl("stateful status {} -n {}", &[&run.plan.workload.name, &run.plan.workload.namespace]);
+        Err(Failure::new(FailureKind::Stopped, message).hint(format!("first see what to repair with `{status}`")))
+    }
 
-fn refused(why: &str) -> Failure {
-    Failure::new(FailureKind::Refused, format!("nothing was changed: {why}"))
+    /// Ends an interrupted restart, or explains why a finished one cannot be undone.
+    pub(super) async fn undo_restart(&self, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
+        let WorkloadRef { name, namespace, .. } = &journals.workload;
+        let back = run.plan.rolling().filter(|rolling| rolling.kind.is_rollout()).map(|_| {
+            let history = kubectl("rollout history statefulset/{} -n {}", &[name, namespace]);
+            format!("`rollout --to-revision` returns to an earlier template; `{history}` lists them")
+        });
+        if !run.is_unfinished() {
+            let message = format!("\"{}\" cannot be undone", run.plan.goal);
+            return Err(back.into_iter().fold(Failure::refused(message), Failure::hint));
+        }
+        self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
+        if self.applies_changes() {
+            close(run, JournalEvent::Undone { by: run_id((self.context.now)()) }, journals).await?;
+        }
+        let ui = &self.context.ui;
+        let state = if run.plan.goal == Goal::Resize(Resized::Volumes) {
+            "volumes cannot shrink, and no others are expanded"
+        } else {
+            "deleted pods are recreated, and no others restart"
+        };
+        let ends = if self.applies_changes() { "is ended" } else { "would be ended" };
+        ui.status(&format!("run {} {ends}, and has nothing to revert: {state}", run.plan.id));
+        ui.hint("repeat its command to start again");
+        back.inspect(|hint| ui.hint(hint));
+        Ok(())
+    }
 }

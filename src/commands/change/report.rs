@@ -10,6 +10,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalError, Journals};
 use crate::model::HELPER_LABEL;
 use crate::phrase;
+use crate::plan::Amount;
 use crate::plan::Effect;
 use crate::plan::{Event, Goal, JournalEvent, Plan, Progress as StepProgress, Run, Stage, WorkloadRef};
 use crate::planner::Refusal;
@@ -19,11 +20,19 @@ use crate::view::{Screen, event, json, plan, refusal, restart};
 /// Without a terminal, a rolling restart reports only longer waits.
 pub(super) const BRIEF_WAIT: Duration = Duration::from_secs(10);
 
+/// What the last line about a wait has said. Without a terminal, only a change gets a new line.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum Reported {
+    Reason(String),
+    /// The progress of a step. Its reason has numbers that change constantly.
+    Tenths(usize, u64),
+}
+
 impl Change<'_> {
     /// Creates an Event for the StatefulSet with the result of the run.
     pub(super) async fn record_event(&self, outcome: &Result<(), StopReason>, run: &Run, journals: &Journals<'_>) {
         let Plan { goal, id, .. } = &run.plan;
-        let done = format!("{}/{} steps", run.steps_done(), run.plan.steps.len());
+        let done = format!("{}/{} steps", run.steps_done(), run.plan.step_count());
         let (reason, message, warning) = match outcome {
             Ok(()) | Err(StopReason::Pending { .. }) => {
                 ("Changed", format!("{goal} done, {done}, by {} (run {id})", journals.author), false)
@@ -41,7 +50,13 @@ impl Change<'_> {
     }
 
     /// Reports an event of the run. On a terminal, it updates the progress line; otherwise, it prints a line for each change.
-    pub(super) fn report(&self, event: &Event, plan: &Plan, progress: &Progress, last_reported: &RefCell<String>) {
+    pub(super) fn report(
+        &self,
+        event: &Event,
+        plan: &Plan,
+        progress: &Progress,
+        last_reported: &RefCell<Option<Reported>>,
+    ) {
         if self.args.data_format().is_some() {
             let line = serde_json::to_string(event).expect("events are plain data");
             // A closed pipe must not stop a run between two steps.
@@ -49,8 +64,7 @@ impl Change<'_> {
             return;
         }
 
-        // A rolling restart has one line for each run.
-        let is_brief = plan.part_of.is_some() && self.args.detail() == plan::Detail::Effect;
+        let is_brief = has_one_line(plan) && self.args.detail() == plan::Detail::Effect;
         let line = event::line(event, plan, !is_brief);
         match event {
             Event::Done { .. } if is_brief => {}
@@ -66,10 +80,12 @@ impl Change<'_> {
             Event::Started { .. } if is_brief => {}
             Event::Waiting { since, .. } if is_brief && *since < BRIEF_WAIT => {}
             Event::Started { .. } => self.context.ui.status(&line),
-            Event::Waiting { why, progress: measured, .. } => {
-                // Compare only the text before the colon: the progress after it changes constantly.
-                let reason = if measured.is_some() { why.split(':').next().unwrap_or_default() } else { why };
-                if last_reported.replace(reason.to_owned()) != reason {
+            Event::Waiting { step, why, progress: measured, .. } => {
+                let state = measured.map_or_else(
+                    || Reported::Reason(why.clone()),
+                    |Amount { done, total }| Reported::Tenths(*step, done.saturating_mul(10) / total.max(1)),
+                );
+                if last_reported.replace(Some(state.clone())) != Some(state) {
                     self.context.ui.status(&line);
                 }
             }
@@ -78,12 +94,12 @@ impl Change<'_> {
 
     pub(super) fn report_done(&self, run: &Run) -> Result<(), Failure> {
         let plan = &run.plan;
-        let deleted = plan.steps.iter().filter_map(|step| step.effect.deleted_storage());
+        let deleted = plan.steps().filter_map(|step| step.effect.deleted_storage());
         let deleted: Vec<String> = deleted.map(|(kind, object)| format!("{kind}/{}", object.name)).collect();
         let deleted = if deleted.is_empty() { String::new() } else { format!("; deleted {}", phrase::list(&deleted)) };
         let text = match self.args.data_format() {
             Some(_) => "{\"event\":\"finished\"}\n".to_owned(),
-            None if plan.part_of.is_some() && !matches!(plan.goal, Goal::Undo { .. }) => {
+            None if has_one_line(plan) && !matches!(plan.goal, Goal::Undo { .. }) => {
                 restart::result(run, write_pause_duration(run)) + "\n"
             }
             None => format!(
@@ -119,7 +135,7 @@ impl Change<'_> {
         run: &Run,
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
-        let remaining = run.plan.steps.len() - step;
+        let remaining = run.plan.step_count() - step;
         let pending = phrase::count(remaining, "step");
         let text = match self.args.data_format() {
             Some(_) => format!("{{\"event\":\"finished\",\"pendingSteps\":{remaining}}}\n"),
@@ -129,7 +145,7 @@ impl Change<'_> {
         };
         let (Written::All | Written::ReaderGone) = self.context.ui.print_wrapped(&text)?;
         let ui = &self.context.ui;
-        for step in run.plan.steps.iter().skip(step) {
+        for step in run.plan.steps().skip(step) {
             ui.status(&format!("  pending: {}", step.effect));
         }
         if self.args.data_format().is_none() {
@@ -154,7 +170,7 @@ impl Change<'_> {
         }
         self.context.ui.print_stderr(&plan::run(run, &self.context.ui.stderr_screen()));
         if let Some((swap, relocation)) = run.plan.stage(Stage::Swap).filter(|(_, relocation)| !relocation.empty)
-            && run.plan.write_pause.is_some_and(|pause| run.progress(pause.first) == StepProgress::Done)
+            && run.plan.downtime().is_some_and(|steps| run.progress(*steps.start()) == StepProgress::Done)
             && run.progress(swap) != StepProgress::Done
         {
             self.context
@@ -172,12 +188,17 @@ impl Change<'_> {
         let screen = Screen { colour: false, ..self.context.ui.stderr_screen() };
         let reasons = refusal::refusal(refused, &screen);
         let message = format!("refused, nothing was changed: {}", refused.operation);
-        Failure { details: reasons, ..Failure::new(FailureKind::Refused, message) }
+        Failure {
+            details: reasons,
+            cause: Some(refused.operation.as_str().into()),
+            objections: refused.objections.clone(),
+            ..Failure::new(FailureKind::Refused, message)
+        }
     }
 }
 
 pub(super) fn describe_stop(stop: &StopReason, run: &Run) -> (FailureKind, String) {
-    let steps = run.plan.steps.len();
+    let steps = run.plan.step_count();
     let at = |step: usize, why: &dyn std::fmt::Display| {
         (FailureKind::Stopped, format!("stopped at step {} of {steps}: {why}", (step + 1).min(steps)))
     };
@@ -193,10 +214,9 @@ pub(super) fn describe_stop(stop: &StopReason, run: &Run) -> (FailureKind, Strin
 
 /// An upper bound of the write pause: the time from its first journal entry to its last.
 fn write_pause_duration(run: &Run) -> Option<Duration> {
-    let pause = run.plan.write_pause?;
+    let (first, last) = run.plan.outage()?.into_inner();
     let at = |event: &JournalEvent| run.entries.iter().find(|entry| entry.event == *event).map(|entry| entry.at);
-    let (first, last) =
-        (at(&JournalEvent::Began { step: pause.first })?, at(&JournalEvent::Done { step: pause.end() })?);
+    let (first, last) = (at(&JournalEvent::Began { step: first })?, at(&JournalEvent::Done { step: last })?);
     Duration::try_from(last.duration_since(first)).ok()
 }
 
@@ -230,7 +250,12 @@ pub(super) fn orphaned_run_failure(stop: &StopReason, run: &Run) -> Failure {
     let is_removed = |effect: &&Effect| {
         is_unblocked && matches!(effect, Effect::Relocate { stage: Stage::BlockNode | Stage::Reserve, .. })
     };
-    let started = run.plan.steps.iter().enumerate().filter(|(index, _)| run.progress(*index) != StepProgress::Waiting);
+    let started = run.plan.steps().enumerate().filter(|(index, _)| run.progress(*index) != StepProgress::Waiting);
     let hints = started.map(|(_, step)| &step.effect).filter(|effect| !is_removed(effect)).filter_map(hint);
     hints.fold(Failure::new(kind, message), Failure::hint)
+}
+
+/// A rolling restart reports each of its actions in one line.
+fn has_one_line(plan: &Plan) -> bool {
+    plan.rolling().is_some() && plan.goal != Goal::Snapshot
 }

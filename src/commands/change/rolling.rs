@@ -1,33 +1,27 @@
 //! Runs a rolling restart: shows all its actions, asks once, and then plans and runs one after another.
 
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use itertools::Itertools;
 use tokio::time::Instant;
 
-use super::recovery::close;
-use super::report::BRIEF_WAIT;
-use super::{Change, ChangeArgs, run_id};
+use super::{Change, Next, Runs, run_id, unless_interrupted};
 use crate::analyze::Criteria;
 use crate::collect::members;
-use crate::commands::journal_args::{journal_failure, resume_hint};
 use crate::commands::plan_input::PlanInput;
 use crate::commands::promote::plan_promotion;
 use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::model::{Objection, Snapshot, Workload};
+use crate::model::{Objection, Overrides, Snapshot, Workload};
 use crate::phrase::{self, kubectl};
-use crate::plan::{Consent, Goal, JournalEvent, Plan, Resized, RestartKind, Run, Timeout, WorkloadRef};
-use crate::planner::{self, Action, Refusal, Restart, Situation};
+use crate::plan::{Consent, Goal, Plan, RestartKind, Sequence, Timeout, WorkloadRef};
+use crate::planner::{self, Action, Refusal, Restart, Schedule, Situation};
 use crate::view;
 use crate::view::restart::Outline;
 
 /// How long the next action may wait for the other members, in addition to `minReadySeconds`.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
-
-/// The interval at which that is checked. It grows, because a probe may start a JVM.
-const WAIT_INTERVAL: RangeInclusive<Duration> = Duration::from_millis(250)..=Duration::from_secs(10);
 
 /// The shortest interval at which the readiness of pods is checked in between.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(125);
@@ -45,58 +39,66 @@ pub(in crate::commands) struct Rolling<'a> {
     pub(in crate::commands) input: &'a PlanInput,
     pub(in crate::commands) criteria: &'a Criteria,
     pub(in crate::commands) restart: Restart,
-    /// Shared by all runs, so that a signal between two of them is not lost.
-    pub(in crate::commands) interrupt: &'a Interrupt,
 }
 
 impl Rolling<'_> {
     /// Shows the remaining actions with `findings`, asks for confirmation and runs them.
     pub(in crate::commands) async fn run(
-        &self,
+        self,
         snapshot: Snapshot,
         findings: Vec<String>,
         journals: &mut Journals<'_>,
+        interrupt: &Interrupt,
     ) -> Result<(), Failure> {
         let (change, ui) = (self.change, &self.change.context.ui);
-        let actions = self.actions(&snapshot)?.map_err(|refusal| {
+        let schedule = self.schedule(&snapshot)?.map_err(|refusal| {
             ui.print_stderr(&view::plan::notes(&findings, &ui.stderr_screen()));
             change.refusal_failure(&refusal)
         })?;
         let set = self.workload(&snapshot)?;
-        if actions.is_empty() {
+        if schedule.actions.is_empty() {
             ui.status(&format!("{}: nothing left to do; {}", set.database_display(), self.state(&snapshot)?));
             return Ok(());
         }
-        let mut outline = self.outline(&snapshot, &actions, findings).await?;
+        let mut outline = self.outline(&snapshot, &schedule, findings).await?;
         let snapshots = match outline.plans().next() {
             Some(first) => change.plan_snapshots(first).await?,
             None => None,
         };
         outline.actions.splice(..0, snapshots.clone().map(view::restart::Action::of));
         let Some(consent) = self.confirm(&outline, journals).await? else { return Ok(()) };
-        // Without a prompt or a wait, the snapshot is still current.
-        let snapshot = Some(snapshot).filter(|_| matches!(consent, Consent::Flag) && snapshots.is_none());
-        if let Some(plan) = snapshots {
-            journals.focus(plan.workload.clone());
-            change.run_plan(&plan.approve(consent), journals, self.interrupt).await?;
-        }
-        let hint = resume_hint(&journals.workload, journals.location);
-        tokio::select! {
-            biased;
-            result = Box::pin(self.run_actions(snapshot, actions, consent, journals)) => result,
-            listened = self.interrupt.listen(|| ()) => {
-                listened?;
-                Err(Failure::new(FailureKind::Interrupted, "stopped immediately").hint(hint))
-            }
-        }
+        let rollout = kubectl("stateful rollout {} -n {}", &[&set.meta.name, &set.meta.namespace]);
+        let hint =
+            self.restart.rolling.kind.is_rollout().then(|| format!("`{rollout}` shows the state of the rollout"));
+        let mut runs = Confirmed {
+            rolling: self.with_overrides(Overrides::Shown(outline.accepted)),
+            given: self.restart.overrides,
+            shown: schedule.actions,
+            consent,
+            // Without a prompt or a wait, the snapshot is still current.
+            is_current: matches!(consent, Consent::Flag) && snapshots.is_none(),
+            snapshot,
+            snapshots,
+            has_expanded: false,
+        };
+        let started = Instant::now();
+        Box::pin(change.drive(&mut runs, journals, interrupt)).await.map_err(|failure| {
+            let has_started = matches!(failure.kind, FailureKind::Stopped | FailureKind::Interrupted);
+            hint.into_iter().filter(|_| has_started).fold(failure, Failure::hint)
+        })?;
+        runs.rolling.report_end(&runs.snapshot, started.elapsed())
+    }
+
+    fn with_overrides(&self, overrides: Overrides) -> Self {
+        Self { restart: Restart { overrides, ..self.restart.clone() }, ..*self }
     }
 
     /// Checks the permissions for all actions, and asks; `None` in a dry run.
     async fn confirm(&self, outline: &Outline, journals: &Journals<'_>) -> Result<Option<Consent>, Failure> {
         let change = self.change;
         if let Some(first) = outline.plans().next() {
-            let steps = outline.plans().flat_map(|plan| plan.steps.clone()).collect();
-            change.check_permissions(&Plan { steps, ..first.clone() }, journals).await?;
+            let phases = outline.plans().flat_map(|plan| plan.phases.clone());
+            change.check_permissions(&first.clone().with_phases(phases), journals).await?;
             // An admission webhook must not refuse the template after the volumes have grown.
             for plan in outline.plans().filter(|plan| matches!(plan.goal, Goal::Resize(_))) {
                 change.validate_on_server(plan).await?;
@@ -111,9 +113,8 @@ impl Rolling<'_> {
         Ok(self.input.situation(snapshot, self.criteria)?.set_of(self.input.name.as_str()))
     }
 
-    fn actions(&self, snapshot: &Snapshot) -> Result<Result<Vec<Action>, Refusal>, Failure> {
-        Ok(planner::outline(&self.input.situation(snapshot, self.criteria)?, &self.restart)
-            .map(|schedule| schedule.actions))
+    fn schedule(&self, snapshot: &Snapshot) -> Result<Result<Schedule, Refusal>, Failure> {
+        Ok(planner::outline(&self.input.situation(snapshot, self.criteria)?, &self.restart))
     }
 
     /// Plans an action from a snapshot; `None` if its candidate is not known yet.
@@ -136,14 +137,14 @@ impl Rolling<'_> {
             let situation = self.input.situation(snapshot, self.criteria)?;
             planner::plan_action(&situation, &self.restart, action, (run_id(now), now))
         };
-        let part_of = Some(self.restart.rolling.remainder());
+        let part_of = Some(Sequence::Rolling(self.restart.rolling.remainder()));
         plan.map(|plan| self.change.complete(Plan { part_of, ..plan })).transpose()
     }
 
     async fn outline(
         &self,
         snapshot: &Snapshot,
-        actions: &[Action],
+        Schedule { actions, accepted }: &Schedule,
         findings: Vec<String>,
     ) -> Result<Outline, Failure> {
         let (storage, kind) = (&self.restart.rolling.storage, self.restart.rolling.kind);
@@ -206,6 +207,12 @@ impl Rolling<'_> {
         Ok(Outline {
             headline,
             findings,
+            accepted: accepted
+                .iter()
+                .chain(shown.iter().flat_map(|action| &action.plan).flat_map(|plan| &plan.accepted))
+                .unique()
+                .cloned()
+                .collect(),
             actions: shown,
             notes: notes.into_iter().flatten().chain(self.storage_notes(snapshot)?).collect(),
         })
@@ -220,143 +227,6 @@ impl Rolling<'_> {
     fn storage_notes(&self, snapshot: &Snapshot) -> Result<Vec<String>, Failure> {
         let Some(storage) = &self.restart.rolling.storage else { return Ok(Vec::new()) };
         Ok(planner::storage_notes(&self.input.situation(snapshot, self.criteria)?, self.restart.rolling.kind, storage))
-    }
-
-    /// Runs actions until none remains. Each is chosen from the current state, and must be one of those that were `shown`.
-    async fn run_actions(
-        &self,
-        mut current: Option<Snapshot>,
-        mut shown: Vec<Action>,
-        consent: Consent,
-        journals: &mut Journals<'_>,
-    ) -> Result<(), Failure> {
-        let (started, mut has_changed, mut has_expanded) = (Instant::now(), false, false);
-        let deadline = self.change.args.timeout.map(|timeout| started + timeout);
-        loop {
-            let next = Box::pin(self.next_plan(current.take(), (&mut shown, has_expanded), deadline, journals)).await;
-            let plan = match next {
-                Ok(Ok(plan)) => plan,
-                Ok(Err(end)) => return self.report_end(&end, started.elapsed()),
-                Err(failure) if has_changed => return Err(self.stopped(failure, journals)),
-                Err(failure) => return Err(failure),
-            };
-            let timeout = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
-            let change = Change { args: &ChangeArgs { timeout, ..self.change.args.clone() }, ..*self.change };
-            let journal = Box::pin(journals.open(plan.clone(), None)).await.map_err(|error| journal_failure(&error));
-            let journal =
-                journal.map_err(|failure| if has_changed { self.stopped(failure, journals) } else { failure })?;
-            (has_changed, has_expanded) = (true, plan.goal == Goal::Resize(Resized::Volumes));
-            let result = Box::pin(change.run_steps(&plan.approve(consent), journal, journals, self.interrupt)).await;
-            result.map_err(|failure| self.with_hints(failure, journals))?;
-        }
-    }
-
-    /// Waits until the next action is safe, and plans it. Returns the final state if none remains.
-    async fn next_plan(
-        &self,
-        mut current: Option<Snapshot>,
-        (shown, has_expanded): (&mut Vec<Action>, bool),
-        deadline: Option<Instant>,
-        journals: &mut Journals<'_>,
-    ) -> Result<Result<Plan, Snapshot>, Failure> {
-        let Change { context, cluster, .. } = *self.change;
-        let started = Instant::now();
-        let timeout = self.restart.rolling.step_timeout.map_or(WAIT_TIMEOUT, Timeout::duration);
-        let input = PlanInput { usage: self.restart.rolling.storage.is_some(), ..self.input.clone() };
-        let mut reported = String::new();
-        let (snapshot, action) = loop {
-            let snapshot = match current.take() {
-                Some(snapshot) => snapshot,
-                None => self.unless_interrupted(input.read(context, cluster, self.criteria)).await??,
-            };
-            let actions = self.actions(&snapshot)?;
-            // Only the expansion shows whether the driver needs restarts.
-            let has_restart = |actions: &[Action]| actions.iter().any(|one| matches!(one, Action::Restart { .. }));
-            if let Some(actions) =
-                actions.as_ref().ok().filter(|all| has_expanded && has_restart(all) && !has_restart(shown))
-            {
-                self.confirm(&self.outline(&snapshot, actions, Vec::new()).await?, journals).await?;
-                shown.clone_from(actions);
-                continue;
-            }
-            let refusal = match actions.map(|actions| actions.into_iter().next()) {
-                Ok(Some(action)) => break (snapshot, action),
-                Ok(None) => return Ok(Err(snapshot)),
-                Err(refusal) => refusal,
-            };
-            let limit = started + timeout + Duration::from_secs(min_ready_seconds(&snapshot));
-            let limit = deadline.map_or(limit, |deadline| deadline.min(limit));
-            if Instant::now() >= limit || refusal.objections.iter().any(Objection::is_lasting) {
-                return Err(self.change.refusal_failure(&refusal));
-            }
-            // The values in a reason change constantly.
-            let reason = refusal.objections.first().map(|first| format!("waiting: {}", first.measured));
-            let reason = reason.unwrap_or_default();
-            let words = reason.replace(|letter: char| letter.is_ascii_digit(), "");
-            if started.elapsed() >= BRIEF_WAIT && std::mem::replace(&mut reported, words) != reported {
-                context.ui.status(&reason);
-            }
-            let _progress = context.ui.progress(&reason);
-            let pause = (started.elapsed() / 5).clamp(*WAIT_INTERVAL.start(), *WAIT_INTERVAL.end());
-            self.unless_interrupted(self.pause_until_ready(&snapshot, pause)).await??;
-        };
-        if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-            return Err(Failure::new(FailureKind::Stopped, "the run exceeded --timeout"));
-        }
-        let position = shown.iter().position(|shown| action.is_covered_by(shown)).ok_or_else(|| unplanned(&action))?;
-        let plan =
-            self.unless_interrupted(self.plan(&snapshot, &action, false)).await??.ok_or_else(|| unplanned(&action))?;
-        journals.include(plan.statefulsets().cloned());
-        journals.focus(plan.workload.clone());
-        if matches!(shown.remove(position), Action::Switchover { to: None, .. }) {
-            self.change.check_permissions(&plan, journals).await?;
-        }
-        Ok(Ok(plan))
-    }
-
-    /// Pauses, but no longer than until another pod is ready. Unlike a probe, that is cheap to poll.
-    async fn pause_until_ready(&self, earlier: &Snapshot, pause: Duration) -> Result<(), Failure> {
-        let Change { context, cluster, .. } = *self.change;
-        let ready = |snapshot: &Snapshot| members(snapshot).filter(|(_, pod)| pod.is_ready()).count();
-        let end = Instant::now() + pause;
-        if self.input.situation(earlier, self.criteria)?.is_ready() {
-            tokio::time::sleep_until(end).await;
-            return Ok(());
-        }
-        while Instant::now() < end
-            && ready(&self.input.read_pods(context, cluster, self.criteria, earlier).await?) <= ready(earlier)
-        {
-            tokio::time::sleep((pause / 10).max(MIN_POLL_INTERVAL)).await;
-        }
-        Ok(())
-    }
-
-    async fn unless_interrupted<T>(&self, work: impl Future<Output = T>) -> Result<T, Failure> {
-        tokio::select! {
-            biased;
-            () = self.interrupt.requested() => Err(Failure::new(FailureKind::Interrupted, "interrupted")),
-            done = Box::pin(work) => Ok(done),
-        }
-    }
-
-    /// Converts the reason against the next action: the earlier ones have changed the cluster.
-    fn stopped(&self, failure: Failure, journals: &Journals<'_>) -> Failure {
-        let why = failure.message.trim_start_matches("refused, ").trim_start_matches("nothing was changed: ");
-        let message = format!("the {} stopped between two actions: {why}", self.restart.rolling.kind.noun());
-        let kind = if failure.kind == FailureKind::Interrupted { failure.kind } else { FailureKind::Stopped };
-        self.with_hints(Failure { kind, message, ..failure }, journals)
-    }
-
-    fn with_hints(&self, mut failure: Failure, journals: &Journals<'_>) -> Failure {
-        let resume = resume_hint(&journals.workload, journals.location);
-        // A refusal may name another command to continue with.
-        if !failure.hints.contains(&resume) && !failure.details.contains("continue with") {
-            failure = failure.hint(resume);
-        }
-        let WorkloadRef { name, namespace, .. } = &journals.workload;
-        let rollout = kubectl("stateful rollout {} -n {}", &[name, namespace]);
-        let hint = format!("`{rollout}` shows the state of the rollout");
-        if self.restart.rolling.kind.is_rollout() { failure.hint(hint) } else { failure }
     }
 
     /// Describes the database at the end: "the primary is db-1".
@@ -386,6 +256,100 @@ impl Rolling<'_> {
     }
 }
 
+/// The actions of a rolling restart that the user has confirmed, and that have not run yet.
+struct Confirmed<'a> {
+    /// With the overrides that were shown.
+    rolling: Rolling<'a>,
+    /// The words of `--allow`, for a second outline.
+    given: Overrides,
+    shown: Vec<Action>,
+    consent: Consent,
+    /// The run of `--snapshot`.
+    snapshots: Option<Plan>,
+    /// The state that was read last.
+    snapshot: Snapshot,
+    is_current: bool,
+    has_expanded: bool,
+}
+
+impl Confirmed<'_> {
+    /// Only the expansion shows whether the driver needs restarts, so they get an outline of their own.
+    async fn confirm_restarts(&mut self, journals: &Journals<'_>) -> Result<bool, Failure> {
+        let has_restart = |actions: &[Action]| actions.iter().any(|one| matches!(one, Action::Restart { .. }));
+        if !self.has_expanded || has_restart(&self.shown) {
+            return Ok(false);
+        }
+        let rolling = self.rolling.with_overrides(self.given.clone());
+        let Some(schedule) = rolling.schedule(&self.snapshot)?.ok().filter(|all| has_restart(&all.actions)) else {
+            return Ok(false);
+        };
+        let outline = rolling.outline(&self.snapshot, &schedule, Vec::new()).await?;
+        rolling.confirm(&outline, journals).await?;
+        (self.rolling.restart.overrides, self.shown) = (Overrides::Shown(outline.accepted), schedule.actions);
+        Ok(true)
+    }
+}
+
+impl Runs for Confirmed<'_> {
+    /// Each action is chosen from the current state, and must be one of those that were shown.
+    async fn next(&mut self, journals: &mut Journals<'_>, interrupt: &Interrupt) -> Result<Next, Failure> {
+        let Rolling { change, input, criteria, .. } = self.rolling;
+        if let Some(plan) = self.snapshots.take() {
+            let part_of = Some(Sequence::Rolling(self.rolling.restart.rolling.clone()));
+            return Ok(Next::Run(Box::new(Plan { part_of, ..plan }.approve(self.consent))));
+        }
+        let input = PlanInput { usage: self.rolling.restart.rolling.storage.is_some(), ..input.clone() };
+        while !std::mem::take(&mut self.is_current) {
+            self.snapshot = unless_interrupted(interrupt, input.read(change.context, change.cluster, criteria)).await?;
+            self.is_current = !self.confirm_restarts(journals).await?;
+        }
+        let (rolling, snapshot) = (&self.rolling, &self.snapshot);
+        let action = match rolling.schedule(snapshot)?.map(|schedule| schedule.actions.into_iter().next()) {
+            Ok(Some(action)) => action,
+            Ok(None) => return Ok(Next::Done),
+            Err(refusal) if refusal.objections.iter().any(Objection::is_lasting) => {
+                return Err(change.refusal_failure(&refusal));
+            }
+            Err(refusal) => {
+                let timeout = rolling.restart.rolling.step_timeout.map_or(WAIT_TIMEOUT, Timeout::duration);
+                let timeout = timeout + Duration::from_secs(min_ready_seconds(snapshot));
+                return Ok(Next::Wait { refusal: change.refusal_failure(&refusal), timeout });
+            }
+        };
+        let position =
+            self.shown.iter().position(|shown| action.is_covered_by(shown)).ok_or_else(|| unplanned(&action))?;
+        let mut plan = unless_interrupted(interrupt, rolling.plan(snapshot, &action, false))
+            .await?
+            .ok_or_else(|| unplanned(&action))?;
+        if let Overrides::Shown(accepted) = &rolling.restart.overrides {
+            plan.accepted.clone_from(accepted);
+        }
+        if matches!(self.shown.remove(position), Action::Switchover { to: None, .. }) {
+            change.check_permissions(&plan, journals).await?;
+        }
+        self.has_expanded = action == Action::Expand;
+        Ok(Next::Run(Box::new(plan.approve(self.consent))))
+    }
+
+    /// Pauses, but no longer than until another pod is ready. Unlike a probe, that is cheap to poll.
+    async fn pause(&self, pause: Duration) -> Result<(), Failure> {
+        let (Rolling { change, input, criteria, .. }, earlier) = (&self.rolling, &self.snapshot);
+        let Change { context, cluster, .. } = **change;
+        let ready = |snapshot: &Snapshot| members(snapshot).filter(|(_, pod)| pod.is_ready()).count();
+        let end = Instant::now() + pause;
+        if input.situation(earlier, criteria)?.is_ready() {
+            tokio::time::sleep_until(end).await;
+            return Ok(());
+        }
+        while Instant::now() < end
+            && ready(&input.read_pods(context, cluster, criteria, earlier).await?) <= ready(earlier)
+        {
+            tokio::time::sleep((pause / 10).max(MIN_POLL_INTERVAL)).await;
+        }
+        Ok(())
+    }
+}
+
 /// The highest `minReadySeconds` of the database.
 fn min_ready_seconds(snapshot: &Snapshot) -> u64 {
     snapshot.workloads.iter().map(|set| set.min_ready_seconds.into()).max().unwrap_or(0)
@@ -405,55 +369,5 @@ Action::Restart { .. } | Action::Switchover { .. } | Action::Release | Action::E
             format!("the cluster has changed, and the next action is not in the confirmed plan: {action}")
         }
     };
-    Failure::new(FailureKind::Refused, format!("nothing was changed: {message}"))
-}
-
-/// Whether a run of a rolling restart has replaced a pod, or has ended its rollout.
-pub(super) fn is_irreversible(run: &Run) -> bool {
-    matches!(run.plan.goal, Goal::Restart { .. } | Goal::Rollout { held: false }) && !run.is_unfinished()
-}
-
-impl Change<'_> {
-    /// Ends the run of a member that did not come back. It has nothing to revert, and must not block the repair.
-    pub(super) async fn close_failed_restart(
-        &self,
-        run: &Run,
-        why: &str,
-        journals: &Journals<'_>,
-    ) -> Result<(), Failure> {
-        close(run, JournalEvent::Abandoned, journals).await?;
-        let effect =
-            if run.plan.goal == Goal::Resize(Resized::Volumes) { "PVC was changed" } else { "member was restarted" };
-        let message = format!("{} failed, and no further {effect}: {why}", run.plan.goal);
-        let status = kubectl("stateful status {} -n {}", &[&run.plan.workload.name, &run.plan.workload.namespace]);
-        Err(Failure::new(FailureKind::Stopped, message).hint(format!("first see what to repair with `{status}`")))
-    }
-
-    /// Ends an interrupted restart, or explains why a finished one cannot be undone.
-    pub(super) async fn undo_restart(&self, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
-        let WorkloadRef { name, namespace, .. } = &journals.workload;
-        let back = run.plan.part_of.as_ref().filter(|rolling| rolling.kind.is_rollout()).map(|_| {
-            let history = kubectl("rollout history statefulset/{} -n {}", &[name, namespace]);
-            format!("`rollout --to-revision` returns to an earlier template; `{history}` lists them")
-        });
-        if !run.is_unfinished() {
-            let message = format!("nothing was changed: \"{}\" cannot be undone", run.plan.goal);
-            return Err(back.into_iter().fold(Failure::new(FailureKind::Refused, message), Failure::hint));
-        }
-        self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
-        if self.applies_changes() {
-            close(run, JournalEvent::Undone { by: run_id((self.context.now)()) }, journals).await?;
-        }
-        let ui = &self.context.ui;
-        let state = if run.plan.goal == Goal::Resize(Resized::Volumes) {
-            "volumes cannot shrink, and no others are expanded"
-        } else {
-            "deleted pods are recreated, and no others restart"
-        };
-        let ends = if self.applies_changes() { "is ended" } else { "would be ended" };
-        ui.status(&format!("run {} {ends}, and has nothing to revert: {state}", run.plan.id));
-        ui.hint("repeat its command to start again");
-        back.inspect(|hint| ui.hint(hint));
-        Ok(())
-    }
+    Failure::refused(message)
 }

@@ -3,10 +3,10 @@
 use jiff::SignedDuration;
 
 use super::{Change, run_id};
-use crate::failure::{Failure, FailureKind};
+use crate::failure::Failure;
 use crate::model::HELPER_LABEL;
 use crate::phrase::kubectl;
-use crate::plan::{Effect, Goal, Plan, Step, Timeout, Undo};
+use crate::plan::{Effect, Goal, Phase, Plan, Step, Timeout, Undo};
 
 /// The first snapshot of a cloud disk copies all its data.
 const TIMEOUT: Timeout = Timeout::seconds(6 * 60 * 60);
@@ -19,10 +19,7 @@ impl Change<'_> {
         }
         // Of all members, also if one is changed: a snapshot has a role, and may be a second primary beside newer volumes.
         let claims = plan.claims.clone();
-        let refuse = |why: String| {
-            Failure::new(FailureKind::Refused, format!("nothing was changed: {why}"))
-                .hint("take a backup in another way, and omit --snapshot")
-        };
+        let refuse = |why: String| Failure::refused(why).hint("take a backup in another way, and omit --snapshot");
         if claims.is_empty() {
             return Err(refuse("no member has a PVC".to_owned()));
         }
@@ -63,6 +60,8 @@ impl Change<'_> {
         ];
         let notes = vec![format!("the snapshots are kept until `{}`", select("delete"))];
         let summary = "each snapshot is crash-consistent, but they are not from the same instant".to_owned();
-        Ok(Some(Plan { summary, notes, interim_notes, ..plan.sibling(id, Goal::Snapshot, vec![step]) }))
+        Ok(Some(
+            Plan { summary, notes, interim_notes, ..plan.sibling(id, Goal::Snapshot) }.with_phases([Phase::of([step])]),
+        ))
     }
 }

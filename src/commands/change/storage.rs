@@ -39,9 +39,8 @@ impl Rolling<'_> {
     pub(super) async fn plan_recreation(&self, snapshot: &Snapshot, storage: &StorageChange) -> Result<Plan, Failure> {
         let (Change { cluster, context, args, .. }, workload) = (self.change, self.workload(snapshot)?);
         if args.journal_args.location() == JournalLocation::Local {
-            let message =
-                "nothing was changed: only this machine could create the StatefulSet again after an interruption";
-            return Err(Failure::new(FailureKind::Refused, message).hint("omit --journal local, or pass --only-pvcs"));
+            let message = "only this machine could create the StatefulSet again after an interruption";
+            return Err(Failure::refused(message).hint("omit --journal local, or pass --only-pvcs"));
         }
         let set = &WorkloadRef::of(workload);
         let recreation = cluster.read_recreation(set, &storage.volume).await?;

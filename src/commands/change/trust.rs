@@ -2,7 +2,7 @@
 
 use super::Change;
 use crate::execute::{ExecutionTarget, LiveCluster};
-use crate::failure::{Failure, FailureKind};
+use crate::failure::Failure;
 use crate::journal::Journals;
 use crate::model::{Objection, Rule};
 use crate::plan::{Effect, Plan, Run};
@@ -21,10 +21,8 @@ impl Change<'_> {
             return Ok(());
         }
         let id = &run.plan.id;
-        let message =
-            format!("nothing was changed: run {id} was not recorded on this machine, so --yes requires --run");
-        Err(Failure::new(FailureKind::Refused, message)
-            .hint(format!("review the plan with --dry-run, then pass --run {id}")))
+        let message = format!("run {id} was not recorded on this machine, so --yes requires --run");
+        Err(Failure::refused(message).hint(format!("review the plan with --dry-run, then pass --run {id}")))
     }
 
     /// Returns why these effects of a plan that comes from the journal of `run` must not be sent.

@@ -9,7 +9,7 @@ use crate::commands::change::{Change, accept, run_id};
 use crate::commands::journal_args::journal_failure;
 use crate::commands::plan_input::PlanInput;
 use crate::commands::promote;
-use crate::failure::{Failure, FailureKind};
+use crate::failure::Failure;
 use crate::model::{Objection, PodName, Rule, Snapshot, Workload};
 use crate::plan::{Plan, Relocation, Stage, WorkloadRef};
 use crate::planner::{self, Migrate, Refusal, Situation};
@@ -92,29 +92,6 @@ impl Member<'_> {
             .await
     }
 
-    /// Switches over first if the member is the primary, and its migration would not be refused afterwards.
-    pub(super) async fn run_with_switchover(&self, workload: &Workload) -> Result<(), Failure> {
-        let Self { change, input, criteria, pod, .. } = *self;
-        let snapshot = self.read().await?;
-        // If the migration would be refused, its own plan reports why.
-        if let Some(successor) = self.successor(&snapshot)?
-            && let Ok(migration) = self.preview(&snapshot).await
-        {
-            let journals =
-                change.context.journals(change.cluster, WorkloadRef::of(workload), &change.args.journal_args).await;
-            change.check_permissions(&migration, &journals).await?;
-            change.context.ui.status(&format!(
-                "{pod} is the primary. Two plans follow: switchover to {successor}, then {}",
-                migration.goal
-            ));
-            promote::switch_over(change, input, criteria, workload, (pod, &successor)).await?;
-            if !change.applies_changes() {
-                return Ok(());
-            }
-        }
-        self.run(workload).await
-    }
-
     /// Refuses if a PVC from which the member has resynced is gone. All members may then be in sync, and empty.
     async fn check_sources(&self, workload: &Workload, snapshot: &Snapshot) -> Result<Option<Objection>, Failure> {
         let Change { context, cluster, args, .. } = self.change;
@@ -130,16 +107,29 @@ impl Member<'_> {
 
     /// Deletes the old volumes.
     pub(in crate::commands) async fn finish(&self, workload: &Workload) -> Result<(), Failure> {
-        let build_plan = async || {
-            let (snapshot, now) = (self.read().await?, (self.change.context.now)());
-            let accepted = accept(&self.request.overrides, self.check_sources(workload, &snapshot).await?)?;
-            let situation = self.input.situation(&snapshot, self.criteria)?;
-            let plan = planner::finish(&situation, self.pod, &self.request.overrides, run_id(now), now);
-            let mut plan = plan.map_err(|refusal| self.change.refusal_failure(&refusal))?;
-            plan.accepted.extend(accepted);
-            Ok(plan)
-        };
-        Box::pin(self.change.plan_and_run(WorkloadRef::of(workload), build_plan)).await
+        Box::pin(self.change.plan_and_run(WorkloadRef::of(workload), async || self.plan_finish(workload).await)).await
+    }
+
+    pub(super) async fn plan_finish(&self, workload: &Workload) -> Result<Plan, Failure> {
+        let (snapshot, now) = (self.read().await?, (self.change.context.now)());
+        let accepted = accept(&self.request.overrides, self.check_sources(workload, &snapshot).await?)?;
+        let situation = self.input.situation(&snapshot, self.criteria)?;
+        let plan = planner::finish(&situation, self.pod, &self.request.overrides, run_id(now), now);
+        let mut plan = plan.map_err(|refusal| self.change.refusal_failure(&refusal))?;
+        plan.accepted.extend(accepted);
+        Ok(plan)
+    }
+
+    /// Plans the switchover from the member.
+    pub(super) async fn plan_switchover(&self, snapshot: Snapshot, to: &PodName) -> Result<Plan, Failure> {
+        promote::plan_promotion(
+            self.change,
+            (self.input, self.criteria),
+            &promote::default_switchover(self.pod),
+            snapshot,
+            to,
+        )
+        .await
     }
 }
 
@@ -147,8 +137,7 @@ impl Member<'_> {
 fn ensure_movers_installed(relocation: &Relocation) -> Result<(), Failure> {
     let plugin_path = std::env::current_exe()?;
     for node in [&relocation.source, &relocation.target] {
-        find_mover(&plugin_path, &node.architecture)
-            .map_err(|error| Failure::new(FailureKind::Refused, format!("nothing was changed: {error}")))?;
+        find_mover(&plugin_path, &node.architecture).map_err(|error| Failure::refused(error.to_string()))?;
     }
     Ok(())
 }

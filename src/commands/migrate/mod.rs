@@ -2,23 +2,25 @@
 //! node that is down.
 
 mod member;
+mod migrations;
 mod node;
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Context;
-use super::plan_input::{PlanArgs, PlanInput, find_member, find_workload, to_timeout};
+use super::plan_input::{PlanArgs, find_member, find_workload, to_timeout};
 use super::resize::{TemplateArgs, parse_volume_size};
 use super::restart::RollingArgs;
 use super::status::Size;
 use crate::analyze::DEFAULT_MAX_LAG_BYTES;
 use crate::cluster::{Cluster, parse_duration};
+use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
-use crate::model::{NodeName, PodName, Workload, WorkloadName, parse_ordinal};
+use crate::model::{NodeName, PodName, WorkloadName, parse_ordinal};
 use crate::plan::{CopyOptions, RestartKind, StorageChange};
 use crate::planner::{Migrate, Strategy};
 pub(super) use member::Member;
+pub(super) use migrations::Migrations;
 
 /// Arguments of `migrate`.
 #[derive(Clone, Debug, clap::Args)]
@@ -55,7 +57,7 @@ pub struct Args {
     to: Option<String>,
     /// How to move the volumes
     #[arg(long, value_enum, value_name = "auto|reattach|copy|rebuild", default_value = "auto")]
-    strategy: StrategyArg,
+    strategy: Strategy,
     /// Maximum time from the eviction until a member with copied volumes is scheduled on its new node; a migration that would take longer
     /// is not started, or is undone
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
@@ -87,44 +89,22 @@ enum Verify {
     Full,
 }
 
-/// How volumes are moved.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum StrategyArg {
-    /// Copy volumes that are pinned to a node, reattach the others
-    Auto,
-    /// Detach all volumes from the old node and attach them to the new one
-    Reattach,
-    /// Copy all volumes
-    Copy,
-    /// Start with empty volumes and resync from the other members, if the engine supports it
-    Rebuild,
-}
-
-impl From<StrategyArg> for Strategy {
-    fn from(strategy: StrategyArg) -> Self {
-        match strategy {
-            StrategyArg::Auto => Self::Auto,
-            StrategyArg::Reattach => Self::Reattach,
-            StrategyArg::Copy => Self::Copy,
-            StrategyArg::Rebuild => Self::Rebuild,
-        }
-    }
-}
-
 /// Migrates a member and its volumes.
 ///
 /// # Errors
 /// If the migration is refused, stops or fails.
 pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let cluster = &Cluster::connect(&context.connect).await?;
+    let mut migrations = Migrations {
+        change: args.plan.change(context, cluster),
+        input: args.plan.engine.plan_input(&WorkloadName::default()),
+        criteria: args.plan.engine.criteria(DEFAULT_MAX_LAG_BYTES),
+        request: args.request(),
+    };
+    let interrupt = &Interrupt::default();
     let Some(word) = &args.member else {
-        return Box::pin(node::free(
-            &args,
-            context,
-            cluster,
-            &parse_node(args.off_node.as_deref().unwrap_or_default()),
-        ))
-        .await;
+        let node = parse_node(args.off_node.as_deref().unwrap_or_default());
+        return Box::pin(migrations.evacuate(&node, context.namespaces.scope(cluster), interrupt)).await;
     };
     let changes_volumes = args.size.is_some() || args.storage_class.is_some();
     let (name, pod) = find_target(word, changes_volumes || args.finish, context, cluster).await?;
@@ -134,53 +114,20 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     if let (Some(storage), None) = (&storage, &pod) {
         return args.migrate_all(context, cluster, storage.clone()).await;
     }
-    let (change, input) = (&args.plan.change(context, cluster), &args.input(&workload));
-    let criteria = &args.plan.engine.criteria(DEFAULT_MAX_LAG_BYTES);
-    let request =
-        &Migrate { volume: storage.map(|storage| storage.volume), may_stay: changes_volumes, ..args.request() };
-    let Some(pod) = &pod else {
-        let snapshot = input.read(context, cluster, criteria).await?;
-        let situation = input.situation(&snapshot, criteria)?;
-        // Also those of members that were removed since.
-        let claims = snapshot.volumes.iter().filter_map(|volume| volume.claim.as_ref());
-        let ordinals: BTreeSet<u32> =
-            claims.filter_map(|claim| parse_ordinal(claim.name.as_str().rsplit_once('-')?.1)).collect();
-        let mut pods: Vec<PodName> = ordinals.into_iter().map(|ordinal| workload.pod_name(ordinal)).collect();
-        pods.retain(|pod| !situation.retained_volumes(pod).is_empty());
-        if pods.is_empty() {
-            return Err(Failure::new(
-                FailureKind::Refused,
-                format!("nothing was changed: no old volume of {} was found", workload.display()),
-            ));
-        }
-        context.ui.print_stderr(&format!("each of these members has its own plan: {}\n", crate::phrase::list(&pods)));
-        for pod in &pods {
-            let finished = Member { change, input, criteria, pod, request }.finish(&workload).await;
-            let kept = format!("the old volumes of {pod} are kept");
-            finished.map_err(|failure| Failure {
-                message: failure.message.replace("nothing was changed", &kept),
-                ..failure
-            })?;
-        }
-        return Ok(());
-    };
-    let member = Member { change, input, criteria, pod, request };
-    if args.finish { member.finish(&workload).await } else { Box::pin(member.run_with_switchover(&workload)).await }
+    migrations.request =
+        Migrate { volume: storage.map(|storage| storage.volume), may_stay: changes_volumes, ..args.request() };
+    match &pod {
+        None => Box::pin(migrations.finish_all(&workload, interrupt)).await,
+        Some(pod) if args.finish => migrations.member(&migrations.input(&workload), pod).finish(&workload).await,
+        Some(pod) => Box::pin(migrations.migrate(&workload, pod, interrupt)).await,
+    }
 }
 
 impl Args {
-    fn input(&self, set: &Workload) -> PlanInput {
-        PlanInput {
-            namespace: Some(set.meta.namespace.clone()),
-            attachments: true,
-            ..self.plan.engine.plan_input(&set.name())
-        }
-    }
-
     fn request(&self) -> Migrate {
         Migrate {
             to: self.to.as_deref().map(parse_node),
-            strategy: self.strategy.into(),
+            strategy: self.strategy,
             overrides: self.allow.overrides(),
             interactive: !self.plan.change.skips_confirmation(),
             copy: CopyOptions {

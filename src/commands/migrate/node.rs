@@ -1,102 +1,144 @@
 //! `migrate --off-node`: one confirmation for all members on a node. They move one at a time, each planned again when it is due.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
-use tokio::time::Instant;
-
-use super::{Args, Member};
-use crate::analyze::DEFAULT_MAX_LAG_BYTES;
-use crate::cluster::{Cluster, Scope};
+use super::{Member, Migrations};
+use crate::cluster::Scope;
 use crate::collect::{Keep, ReadRequest, read_cluster};
-use crate::commands::Context;
-use crate::commands::change::Change;
-use crate::commands::promote::{default_switchover, plan_promotion};
+use crate::commands::change::{Change, Next, Runs, unless_interrupted};
 use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::model::{Claim, Node, NodeName, Pod, PodName, Resource, Workload};
+use crate::model::{Claim, Node, NodeName, Overrides, Pod, PodName, Resource, Workload};
 use crate::phrase::{count, kubectl, list};
-use crate::plan::{Consent, Effect, Goal, Plan};
+use crate::plan::{Consent, Effect, Evacuation, Goal, Plan, Sequence};
+use crate::planner::Migrate;
 use crate::view::restart::{Action, Outline};
 
 /// How long a member that was in the plan may be refused: PDBs and replicas need a moment after the one before.
 const SETTLE_TIME: Duration = Duration::from_secs(60);
-const SETTLE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Migrates all members on a node. Refused ones are skipped and listed at the end; any other failure stops the command.
-pub(super) async fn free(args: &Args, context: &Context, cluster: &Cluster, node: &NodeName) -> Result<(), Failure> {
-    let (change, request) = (&args.plan.change(context, cluster), &args.request());
-    let criteria = &args.plan.engine.criteria(DEFAULT_MAX_LAG_BYTES);
-    let found = members_on(context, cluster, node).await?;
-    let inputs: Vec<_> = found.iter().map(|(set, _)| args.input(set)).collect();
-    let (mut movable, mut refused) = (Vec::new(), Vec::new());
-    for ((set, pod), input) in found.iter().zip(&inputs) {
-        let member = Member { change, input, criteria, pod, request };
-        match Box::pin(preview(&member, node)).await {
-            Ok(plans) if plans.is_empty() => {
-                context.ui.warn(&format!("{} is down, and its volume is on {node}: see `status`", display(set, pod)));
-                refused.push(display(set, pod));
-            }
-            Ok(plans) => movable.push((member, plans)),
-            Err(failure) if matches!(failure.kind, FailureKind::Refused | FailureKind::Locked) => {
-                context.ui.warn(&failure.message);
-                context.ui.print_stderr(&failure.details);
-                refused.push(display(set, pod));
-            }
-            Err(failure) => return Err(failure),
-        }
+impl Migrations<'_> {
+    /// Migrates all members on a node. Refused ones are skipped and listed at the end; any other failure stops the command.
+    pub(super) async fn evacuate(&self, node: &NodeName, scope: Scope, interrupt: &Interrupt) -> Result<(), Failure> {
+        let members = members_on(&self.change, node, &scope).await?;
+        self.move_off(node, scope, members, interrupt).await
     }
+
+    /// Migrates the members that were still to leave the node after the run of `plan`.
+    pub(in crate::commands) async fn resume_evacuation(
+        &self,
+        plan: &Plan,
+        rest: &Evacuation,
+        interrupt: &Interrupt,
+    ) -> Result<(), Failure> {
+        let namespace = &plan.workload.namespace;
+        let scope = if rest.all_namespaces { Scope::All } else { Scope::One(namespace.clone()) };
+        let has_moved = matches!(plan.goal, Goal::Migrate { .. });
+        let mut members = members_on(&self.change, &rest.node, &scope).await?;
+        members.retain(|(_, pod)| {
+            rest.later.contains(&pod.meta.uid)
+                || !has_moved && pod.meta.namespace == *namespace && pod.name() == rest.current
+        });
+        if members.is_empty() {
+            self.change.context.ui.status(&format!("node/{}: nothing left to do", rest.node));
+            return Ok(());
+        }
+        self.move_off(&rest.node, scope, members, interrupt).await
+    }
+
+    async fn move_off(
+        &self,
+        node: &NodeName,
+        scope: Scope,
+        members: Vec<(Workload, Pod)>,
+        interrupt: &Interrupt,
+    ) -> Result<(), Failure> {
+        let (change, ui) = (&self.change, &self.change.context.ui);
+        let (mut movable, mut refused) = (VecDeque::new(), Vec::new());
+        for (set, pod) in members {
+            match Box::pin(self.preview(&set, &pod.name(), node)).await {
+                Ok(shown) if !shown.is_empty() => {
+                    movable.push_back(Leaving { set, pod, shown: shown.into() });
+                    continue;
+                }
+                Ok(_) => ui.warn(&format!("{} is down, and its volume is on {node}: see `status`", display(&pod))),
+                Err(failure) if matches!(failure.kind, FailureKind::Refused | FailureKind::Locked) => {
+                    ui.warn(&failure.message);
+                    ui.print_stderr(&failure.details);
+                }
+                Err(failure) => return Err(failure),
+            }
+            refused.push(display(&pod));
+        }
+        let outline = outline(node, &movable, &refused);
+        if let Some(first) = movable.front() {
+            let place = change.place(outline.plans().map(|plan| &plan.workload.namespace));
+            let Some(consent) =
+                change.confirm_outline(&outline, &format!("run this plan on node/{node}"), &place).await?
+            else {
+                return require_none(&refused, node);
+            };
+            let journals = &mut self.journals(&first.set).await;
+            let mut runs =
+                Confirmed { migrations: self, node, all_namespaces: scope == Scope::All, members: movable, consent };
+            Box::pin(change.drive(&mut runs, journals, interrupt)).await?;
+        }
+        let remaining: Vec<String> =
+            members_on(change, node, &scope).await?.iter().map(|(_, pod)| display(pod)).collect();
+        require_none(&remaining, node)?;
+        let result = match scope {
+            Scope::All => format!("{node} is free of StatefulSet pods"),
+            Scope::One(namespace) => {
+                format!("{node} has no StatefulSet pod of namespace {namespace}; -A covers all namespaces")
+            }
+        };
+        change.report_completed(&result, &outline.notes)
+    }
+
+    /// The plans that are shown for a member, if it can be changed.
+    async fn preview(&self, set: &Workload, pod: &PodName, node: &NodeName) -> Result<Vec<Plan>, Failure> {
+        let (change, mut plans) = (&self.change, next_plans(&self.member(&self.input(set), pod), node).await?);
+        if let Some(first) = plans.first() {
+            plans.splice(..0, change.plan_snapshots(first).await?);
+        }
+        let mut journals = self.journals(set).await;
+        for plan in &plans {
+            journals.switch_to(plan);
+            change.ensure_no_unfinished_run(&journals, None).await?;
+            change.check_permissions(plan, &journals).await?;
+        }
+        Ok(plans)
+    }
+}
+
+/// A member that is to leave the node, with the plans that were shown for it and have not run yet.
+struct Leaving {
+    set: Workload,
+    pod: Pod,
+    shown: VecDeque<Plan>,
+}
+
+fn outline(node: &NodeName, movable: &VecDeque<Leaving>, refused: &[String]) -> Outline {
+    let plans = || movable.iter().flat_map(|member| &member.shown);
     let uncordon = format!("{node} stays cordoned until `{}`", kubectl("uncordon {}", &[node]));
     let drain = format!(
         "only StatefulSet pods are migrated; `{}` evicts the others",
         kubectl("drain {} --ignore-daemonsets", &[node])
     );
-    let cordons = movable
-        .iter()
-        .flat_map(|(_, plans)| plans)
-        .flat_map(|plan| &plan.steps)
-        .any(|step| matches!(step.effect, Effect::Evict { .. }));
-    let notes: Vec<String> = [drain].into_iter().chain(cordons.then_some(uncordon)).collect();
-    if !movable.is_empty() {
-        let outline = Outline {
-            headline: format!("plan for node/{node}: migrate {}, one at a time", count(movable.len(), "member")),
-            findings: refused.iter().map(|name| format!("{name} STAYS on {node}, for the reasons above")).collect(),
-            actions: movable.iter().flat_map(|(_, plans)| plans).map(describe).collect(),
-            notes: notes.clone(),
-        };
-        let place = change.place(outline.plans().map(|plan| &plan.workload.namespace));
-        let Some(consent) = change.confirm_outline(&outline, &format!("run this plan on node/{node}"), &place).await?
-        else {
-            return require_none(&refused, node);
-        };
-        let interrupt = &Interrupt::default();
-        let all = async {
-            for (member, shown) in &movable {
-                Box::pin(migrate(member, node, shown, consent, interrupt)).await?;
-            }
-            Ok::<_, Failure>(())
-        };
-        let result = tokio::select! {
-            biased;
-            result = all => result,
-            listened = interrupt.listen(|| ()) => listened.map_err(Failure::from).and(Err(Failure::new(FailureKind::Interrupted, "stopped immediately"))),
-        };
-        result.map_err(|failure| failure.hint("afterwards, repeat this command for the remaining members"))?;
+    let cordons = plans().flat_map(Plan::steps).any(|step| matches!(step.effect, Effect::Evict { .. }));
+    Outline {
+        headline: format!("plan for node/{node}: migrate {}, one at a time", count(movable.len(), "member")),
+        findings: refused.iter().map(|name| format!("{name} STAYS on {node}, for the reasons above")).collect(),
+        actions: plans().map(describe).collect(),
+        accepted: plans().flat_map(|plan| plan.accepted.clone()).collect(),
+        notes: [drain].into_iter().chain(cordons.then_some(uncordon)).collect(),
     }
-    let remaining: Vec<String> =
-        members_on(context, cluster, node).await?.iter().map(|(set, pod)| display(set, pod)).collect();
-    require_none(&remaining, node)?;
-    let result = match context.namespaces.scope(cluster) {
-        Scope::All => format!("{node} is free of StatefulSet pods"),
-        Scope::One(namespace) => {
-            format!("{node} has no StatefulSet pod of namespace {namespace}; -A covers all namespaces")
-        }
-    };
-    change.report_completed(&result, &notes)
 }
 
-fn display(set: &Workload, pod: &PodName) -> String {
-    format!("{pod} in {}", set.meta.namespace)
+fn display(pod: &Pod) -> String {
+    format!("{} in {}", pod.meta.name, pod.meta.namespace)
 }
 
 fn require_none(remaining: &[String], node: &NodeName) -> Result<(), Failure> {
@@ -111,9 +153,13 @@ fn describe(plan: &Plan) -> Action {
         return Action { description, plan: Some(plan.clone()) };
     }
     let unverified = if plan.unverified { " (UNVERIFIED)" } else { "" };
-    // Notes with a command are about the cleanup, and are printed after each run. Those about a node that is down matter now.
-    let notes =
-        plan.notes.iter().filter(|note| !note.contains('`') || !plan.confirmations.is_empty()).cloned().collect();
+    // The notes on the cleanup are printed after each run. If a node is down, all matter now.
+    let notes = plan
+        .notes
+        .iter()
+        .filter(|note| !plan.cleanup_notes.contains(note) || !plan.confirmations.is_empty())
+        .cloned()
+        .collect();
     Action {
         description: format!("{namespace}: {}{unverified}", plan.goal),
         plan: Some(Plan { notes, ..plan.clone() }),
@@ -129,79 +175,70 @@ async fn next_plans(member: &Member<'_>, node: &NodeName) -> Result<Vec<Plan>, F
     }
     let plans = if let Some(to) = member.successor(&snapshot)? {
         let migration = member.preview(&snapshot).await?;
-        vec![plan_promotion(change, (input, criteria), &default_switchover(pod), snapshot, &to).await?, migration]
+        vec![member.plan_switchover(snapshot, &to).await?, migration]
     } else {
         vec![member.plan(&snapshot).await?]
     };
     plans.into_iter().map(|plan| change.complete(plan)).collect()
 }
 
-/// The plans that are shown for a member, if it can be changed.
-async fn preview(member: &Member<'_>, node: &NodeName) -> Result<Vec<Plan>, Failure> {
-    let (change, mut plans) = (member.change, next_plans(member, node).await?);
-    if let Some(first) = plans.first() {
-        plans.splice(..0, change.plan_snapshots(first).await?);
-    }
-    for plan in &plans {
-        let journals = journals(change, plan).await;
-        change.ensure_no_unfinished_run(&journals, None).await?;
-        change.check_permissions(plan, &journals).await?;
-    }
-    Ok(plans)
-}
-
-async fn journals<'c>(change: &Change<'c>, plan: &Plan) -> Journals<'c> {
-    let mut journals = change.context.journals(change.cluster, plan.workload.clone(), &change.args.journal_args).await;
-    journals.include(plan.statefulsets().cloned());
-    journals
-}
-
-/// Runs the current plan for each one that was shown.
-async fn migrate(
-    member: &Member<'_>,
-    node: &NodeName,
-    shown: &[Plan],
+/// The members whose migration the user has confirmed.
+struct Confirmed<'a> {
+    migrations: &'a Migrations<'a>,
+    node: &'a NodeName,
+    all_namespaces: bool,
+    members: VecDeque<Leaving>,
     consent: Consent,
-    interrupt: &Interrupt,
-) -> Result<(), Failure> {
-    for shown in shown {
-        let started = Instant::now();
-        let plan = loop {
-            let plans =
-                if shown.goal == Goal::Snapshot { Ok(vec![shown.clone()]) } else { next_plans(member, node).await };
-            match plans {
-                _ if interrupt.is_requested() => return Err(Failure::new(FailureKind::Interrupted, "interrupted")),
-                Err(failure) if failure.kind != FailureKind::Refused => return Err(failure),
-                Err(_) if started.elapsed() < SETTLE_TIME => tokio::time::sleep(SETTLE_INTERVAL).await,
-                Err(failure) => {
-                    let message = failure.message.replace("nothing was changed", "after the earlier actions");
-                    return Err(Failure { kind: FailureKind::Stopped, message, ..failure });
-                }
-                Ok(plans) => break plans.into_iter().next(),
+}
+
+impl Runs for Confirmed<'_> {
+    /// Each plan is made again from the current state, with the overrides that were shown for its member.
+    async fn next(&mut self, _: &mut Journals<'_>, interrupt: &Interrupt) -> Result<Next, Failure> {
+        while let Some(Leaving { set, pod, shown }) = self.members.front_mut() {
+            let (input, current) = (self.migrations.input(set), pod.name());
+            let overrides = Overrides::Shown(shown.iter().flat_map(|plan| plan.accepted.clone()).collect());
+            let request = &Migrate { overrides, ..self.migrations.request.clone() };
+            let member = Member { request, ..self.migrations.member(&input, &current) };
+            let plans = match shown.front() {
+                None => Vec::new(),
+                Some(snapshots) if snapshots.goal == Goal::Snapshot => vec![snapshots.clone()],
+                Some(_) => match unless_interrupted(interrupt, next_plans(&member, self.node)).await {
+                    Err(refusal) if refusal.kind == FailureKind::Refused => {
+                        return Ok(Next::Wait { refusal, timeout: SETTLE_TIME });
+                    }
+                    plans => plans?,
+                },
+            };
+            let Some((plan, shown)) = plans.into_iter().next().zip(shown.pop_front()) else {
+                self.members.pop_front();
+                continue;
+            };
+            let is_confirmed = std::mem::discriminant(&plan.goal) == std::mem::discriminant(&shown.goal)
+                && plan.workload == shown.workload
+                && plan.confirmations.iter().all(|word| shown.confirmations.contains(word));
+            if !is_confirmed {
+                let why =
+                    format!("the cluster has changed, and the next action is not in the confirmed plan: {}", plan.goal);
+                return Err(Failure::refused(why));
             }
-        };
-        let Some(plan) = plan else { return Ok(()) };
-        let is_confirmed = std::mem::discriminant(&plan.goal) == std::mem::discriminant(&shown.goal)
-            && plan.workload == shown.workload
-            && plan.confirmations.iter().all(|word| shown.confirmations.contains(word));
-        if !is_confirmed {
-            let message =
-                format!("the cluster has changed, and the next action is not in the confirmed plan: {}", plan.goal);
-            return Err(Failure::new(FailureKind::Stopped, message));
+            let rest = Evacuation {
+                node: self.node.clone(),
+                current,
+                later: self.members.iter().skip(1).map(|member| member.pod.meta.uid.clone()).collect(),
+                all_namespaces: self.all_namespaces,
+                options: self.migrations.options(),
+            };
+            return Ok(Next::Run(Box::new(
+                Plan { part_of: Some(Sequence::Evacuation(rest)), ..plan }.approve(self.consent),
+            )));
         }
-        let journals = journals(member.change, &plan).await;
-        member.change.run_plan(&plan.approve(consent), &journals, interrupt).await?;
+        Ok(Next::Done)
     }
-    Ok(())
 }
 
 /// The members on a node with their StatefulSets, highest ordinals first.
-async fn members_on(
-    context: &Context,
-    cluster: &Cluster,
-    node: &NodeName,
-) -> Result<Vec<(Workload, PodName)>, Failure> {
-    let request = ReadRequest::objects_of(context.namespaces.scope(cluster));
+async fn members_on(change: &Change<'_>, node: &NodeName, scope: &Scope) -> Result<Vec<(Workload, Pod)>, Failure> {
+    let (Change { context, cluster, .. }, request) = (change, ReadRequest::objects_of(scope.clone()));
     let snapshot = read_cluster(cluster, &request, Keep::Nothing, (context.now)(), &|_| ()).await?.snapshot;
     if let Some(gap) =
         [Resource::StatefulSets, Resource::Pods, Resource::Nodes].into_iter().find_map(|kind| snapshot.gap(kind))
@@ -213,7 +250,7 @@ async fn members_on(
     }
     let member = |pod: &Pod| {
         let owner = pod.meta.controller()?;
-        Some((snapshot.workloads.iter().find(|set| set.meta.uid == owner.uid)?.clone(), pod.name()))
+        Some((snapshot.workloads.iter().find(|set| set.meta.uid == owner.uid)?.clone(), pod.clone()))
     };
     // After a drain or an interrupted migration, only its volume shows where a member is.
     let is_pinned = |pod: &Pod| {
@@ -231,7 +268,7 @@ async fn members_on(
     let is_on_node = |pod: &&Pod| pod.node.as_ref().map_or_else(|| is_pinned(pod), |own| own == node);
     let mut members: Vec<_> = snapshot.pods.iter().filter(is_on_node).filter_map(member).collect();
     members.sort_by_key(|(set, pod)| {
-        (set.meta.namespace.clone(), set.name(), std::cmp::Reverse(set.ordinal_of(pod.as_str())))
+        (set.meta.namespace.clone(), set.name(), std::cmp::Reverse(set.ordinal_of(&pod.meta.name)))
     });
     Ok(members)
 }

@@ -193,7 +193,7 @@ fn render_all(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<String> {
             Ok(plan) => {
                 rendered.push(view::plan::plan(&plan, view::plan::Detail::Checks, &narrow));
                 rendered.push(json::document(&plan).expect("JSON"));
-                let checks = plan.steps.iter().flat_map(|step| step.requires.iter().chain(&step.ensures));
+                let checks = plan.steps().flat_map(|step| step.requires.iter().chain(&step.ensures));
                 for check in checks {
                     let _ = judge(std::slice::from_ref(check), &plan, &snapshot);
                 }

@@ -20,7 +20,7 @@ fn no_value_of_a_member_becomes_part_of_a_statement() {
         let operations = |plans: Vec<crate::plan::Plan>| -> Vec<crate::plan::Operation> {
             let steps = plans
                 .iter()
-                .flat_map(|plan| &plan.steps)
+                .flat_map(crate::plan::Plan::steps)
                 .flat_map(|step| [Some(step.clone()), step.reversed()])
                 .flatten();
             steps

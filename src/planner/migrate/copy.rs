@@ -2,14 +2,14 @@
 
 use super::rebuild::{is_redundant, source_claims};
 use super::{
-    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, evict, reattach_notes, restart_notes,
-    stays_cordoned_note,
+    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, downtime_phase, evict,
+    eviction_phase, reattach_notes, restart_notes, stays_cordoned_note,
 };
 use crate::model::{Node, NodeName, Objection, Rule};
 use crate::phrase::{bytes, kubectl, quantity};
 use crate::plan::{
-    AppliedWhen, Check, Effect, NewVolume, ObjectRef, RelocatedClaim, Relocation, RelocationNode, Reversal, Stage,
-    Step, Timeout, Undo, When, WritePause,
+    AppliedWhen, Check, Effect, NewVolume, ObjectRef, Outage, Phase, RelocatedClaim, Relocation, RelocationNode,
+    Reversal, Stage, Step, Timeout, Undo, UndoRules, When,
 };
 use crate::planner::Situation;
 
@@ -30,17 +30,18 @@ pub(super) fn plan_copy(
     request: &Migrate,
 ) -> MoveSteps {
     let relocation = build_relocation(situation, member, target, request);
-    let (steps, pause) = steps(situation, member, &relocation, request);
+
     MoveSteps {
         to: Some(target.name()),
         summary: format!(
             "only {} goes down, for its restart and the copy of the last changes; if it is not scheduled on {} within {} s, the migration is undone",
             member.row.pod, target.meta.name, request.copy.max_downtime_seconds
         ),
+        retained_notes: retained_notes(situation, &relocation),
         notes: notes(situation, member, &relocation),
         confirmations: Vec::new(),
-        write_pause: Some(pause),
-        steps,
+        max_downtime: Some(Timeout::seconds(request.copy.max_downtime_seconds)),
+        phases: phases(situation, member, &relocation, request),
     }
 }
 
@@ -113,54 +114,73 @@ fn relocation_node(node: &Node) -> RelocationNode {
     RelocationNode { node: ObjectRef::of(&node.meta), architecture }
 }
 
-/// Makes the steps, and marks those during which the member is down.
-fn steps(
+fn phases(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
     relocation: &Relocation,
     request: &Migrate,
-) -> (Vec<Step>, WritePause) {
-    let undone_by_discard = || "the undo of an earlier step deletes the copy".to_owned();
-    let no_undo = |why: String| Undo::NotNeeded { why };
+) -> Vec<Phase> {
+    let step =
+        |stage, why: &str, timeout| stage_step(stage, relocation, Undo::NotNeeded { why: why.to_owned() }, timeout);
+    let undone_by_discard = "the undo of an earlier step deletes the copy";
+    let (pod, limit) = (&relocation.member, Timeout::seconds(request.copy.max_downtime_seconds));
+    // Checked from the start, so that a long copy is not wasted on a run that a later step would stop.
+    let replicas = Check::Replicas { are: situation.workload.replicas };
     let mut maintenance = MaintenanceSteps::of(situation, member);
-    let mut steps = vec![
+
+    let mut live = vec![
         stage_step(Stage::Protect, relocation, undo_by(Stage::Unprotect, relocation), API_STAGE_TIMEOUT),
         stage_step(Stage::Prepare, relocation, undo_by(Stage::Discard, relocation), PREPARE_TIMEOUT),
+        step(Stage::Copy, undone_by_discard, COPY_TIMEOUT),
     ];
-    steps.push(stage_step(Stage::Copy, relocation, no_undo(undone_by_discard()), COPY_TIMEOUT));
-    steps.append(&mut maintenance.before);
+    live.append(&mut maintenance.before);
     // Cordon only after the copy: a pod that restarts during the copy must be able to return to its node.
-    steps.extend(block_node_steps(relocation, maintenance.rejoined_when.clone()));
-    let first = steps.len();
+    live.extend(block_node_steps(relocation, maintenance.rejoined_when.clone()));
+
     let undo_note = "the StatefulSet recreates the pod on the old volume once the node is schedulable";
-    steps.push(evict(situation, member, Some(NodeName(relocation.target.node.name.clone())), request, undo_note));
-    let limit = Timeout::seconds(request.copy.max_downtime_seconds);
-    let has_stopped = Check::Evicted { pod: relocation.member.clone(), node: member.node.name(), stopped: true };
-    let is_down = Check::NotScheduled { member: relocation.member.clone(), terminating: None };
-    for (stage, check) in [(Stage::Finish, has_stopped), (Stage::Reserve, is_down)] {
-        let requires = vec![check, Check::Replicas { are: situation.workload.replicas }];
-        steps.push(Step { requires, ..stage_step(stage, relocation, no_undo(undone_by_discard()), limit) });
-    }
+    let evict = evict(situation, member, Some(NodeName(relocation.target.node.name.clone())), request, undo_note);
+    let mut eviction = eviction_phase(situation, member, evict).holding([replicas.clone()]);
+    let stopped = Phase {
+        holds: eviction.undo.requires.clone(),
+        holds_after_absence: eviction.holds_after_absence.clone(),
+        ..downtime_phase([])
+    };
+    guard_sources(&mut eviction.undo, relocation);
+
+    let has_stopped = Check::Evicted { pod: pod.clone(), node: member.node.name(), stopped: true };
+    let is_down = Check::NotScheduled { member: pod.clone(), terminating: None };
+    let final_pass = [(Stage::Finish, has_stopped), (Stage::Reserve, is_down)].map(|(stage, check)| Step {
+        requires: vec![check, replicas.clone()],
+        ..step(stage, undone_by_discard, limit)
+    });
+
     // The swap reads the pod itself, between its requests. It may be the only way out, so it needs no more than the ordinal.
     let exists = Check::MinReplicas { are: member.row.ordinal.saturating_sub(situation.workload.first_ordinal) + 1 };
-    steps.push(Step { requires: vec![exists], ..swap_step(situation, relocation, limit) });
-    steps.push(stage_step(
-        Stage::UnblockNode,
-        relocation,
-        no_undo("the taint is temporary".to_owned()),
-        API_STAGE_TIMEOUT,
-    ));
-    let last = steps.len();
+    let mut swap = stopped.with([Step { requires: vec![exists], ..swap_step(situation, relocation, limit) }]);
+    let finish = kubectl("stateful migrate {} --finish -n {}", &[pod, situation.namespace()]);
+    swap.undo.notes.push(format!("a volume that {pod} may have used is retained until `{finish}`"));
+
+    let unblock = step(Stage::UnblockNode, "the taint is temporary", API_STAGE_TIMEOUT);
     let mut wait_ready = wait_ready_step(situation, member, relocation, &maintenance.healthy_when);
     let after = maintenance.into_steps_after(&mut wait_ready);
-    steps.extend(std::iter::once(wait_ready).chain(after));
-    steps.push(stage_step(
-        Stage::Finalize,
-        relocation,
-        no_undo("the old volume is kept".to_owned()),
-        API_STAGE_TIMEOUT,
-    ));
-    (steps, WritePause { first, last, limit: Some(limit), ..WritePause::default() })
+    vec![
+        Phase::of(live).holding([replicas.clone()]),
+        eviction,
+        stopped.with(final_pass).holding([replicas]),
+        swap,
+        Phase { outage: Some(Outage::Down), ..Phase::of([unblock, wait_ready]) },
+        Phase::of(after.into_iter().chain([step(Stage::Finalize, "the old volume is kept", API_STAGE_TIMEOUT)])),
+    ]
+}
+
+/// Once a member that resyncs has stopped, it may start on its old volume only while the others still have their data.
+pub(super) fn guard_sources(undo: &mut UndoRules, relocation: &Relocation) {
+    if !relocation.sources.is_empty() {
+        undo.requires.push(Check::ClaimsKept { claims: relocation.sources.clone() });
+        let note =
+            "the member then resyncs, which may overwrite its old volume: copy that first if the others have lost data";
+        undo.notes.push(note.to_owned());
+    }
 }
 
 /// Keeps new pods of the member off its old node. The undo waits for `rejoined_when`.
@@ -251,8 +271,7 @@ fn claim_refs(relocation: &Relocation) -> Vec<ObjectRef> {
     relocation.claims.iter().map(|one| one.claim.clone()).collect()
 }
 
-/// Notes for the plan.
-fn notes(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Relocation) -> Vec<String> {
+fn retained_notes(situation: &Situation<'_>, relocation: &Relocation) -> Vec<String> {
     let (source, pod_name) = (&relocation.source.node.name, &relocation.member);
     let place = if relocation.gated { String::new() } else { format!(" on {source}") };
     let copied = relocation.claims.iter().map(|one| {
@@ -269,7 +288,10 @@ fn notes(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Rel
             kubectl("stateful migrate {} --finish -n {}", &[&pod_name, &situation.workload.meta.namespace])
         )
     });
-    let reattached = reattach_notes(situation, member);
+    copied.collect()
+}
+
+fn notes(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Relocation) -> Vec<String> {
     let target = &relocation.target.node.name;
     let neighbours = situation
         .report
@@ -278,8 +300,8 @@ fn notes(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Rel
         .filter(|row| !member.stays && row.node.as_ref().is_some_and(|node| node.0 == *target));
     let shared =
         neighbours.map(|row| format!("{} runs on {target} too: a failure of that node takes both down", row.pod));
-    copied
-        .chain(reattached)
+    reattach_notes(situation, member)
+        .into_iter()
         .chain(shared)
         .chain(stays_cordoned_note(member))
         .chain(restart_notes(situation, member))

@@ -10,6 +10,7 @@ use crate::model::{
     Volume,
 };
 use crate::phrase::{bytes, duration, kubectl};
+use crate::plan::Phase;
 use crate::plan::{AppliedWhen, Check, Effect, Goal, ObjectRef, Plan, RunId, Step, Timeout, Undo, When};
 use crate::planner::restart::has_rejoined;
 use crate::planner::{Refusal, Situation};
@@ -84,9 +85,9 @@ pub fn finish(
     Ok(Plan {
         notes: retained.iter().filter_map(|volume| not_erased_note(situation, volume)).collect(),
         interim_notes: retained.iter().map(|volume| contents_note(situation, member, volume)).collect(),
-        steps: untaint_steps.chain(steps).collect(),
         ..situation.plan(id, now, goal, accepted)
-    })
+    }
+    .with_phases([Phase::of(untaint_steps.chain(steps))]))
 }
 
 fn check_last_copy(situation: &Situation<'_>) -> Option<Objection> {

@@ -22,10 +22,11 @@ use jiff::Timestamp;
 
 use super::objections::node_off_unconfirmed;
 use super::{Refusal, Situation};
-use crate::model::{ClaimPolicy, EphemeralKind, Node, NodeName, Overrides, PodName, Role};
+use crate::model::{ClaimPolicy, EphemeralKind, Node, NodeName, Overrides, PodName, Role, Rule};
+pub use crate::plan::Strategy;
 use crate::plan::{
-    AppliedWhen, Check, Confirmation, CopyOptions, Effect, Goal, ObjectRef, Plan, RunId, Step, Timeout, Undo,
-    VolumeChange, When, WritePause,
+    AppliedWhen, Check, Confirmation, CopyOptions, Effect, Goal, ObjectRef, OnFailure, Outage, Phase, Plan, RunId,
+    Step, Timeout, Undo, UndoRules, VolumeChange, VolumeChoice, When,
 };
 pub(super) use finish::check_node_stable;
 pub use finish::finish;
@@ -37,7 +38,6 @@ pub(super) use rebuild::check_other_copies;
 pub(super) use recovery::are_new_volumes_unused;
 pub use recovery::migration_state;
 pub(super) use recovery::{is_scheduled_on, runs_on};
-pub use strategy::Strategy;
 pub(super) use unreachable::is_unreachable;
 use volumes::{MemberVolume, MemberVolumes};
 
@@ -114,8 +114,11 @@ pub fn migrate(
         objections.extend(copy::objections(&member, target));
     }
     let mut accepted = request.overrides.accept(objections).map_err(refused)?;
-    let MoveSteps { to, summary, notes, confirmations, write_pause, steps } = match to {
-        Destination::Node(target) if is_rebuild => rebuild::plan_rebuild(situation, &member, target, request),
+    let MoveSteps { to, summary, retained_notes, notes, confirmations, max_downtime, phases } = match to {
+        Destination::Node(target) if is_rebuild => {
+            let may_change_role = accepted.iter().any(|one| one.rule == Rule::RoleReset);
+            rebuild::plan_rebuild(situation, &member, target, request, may_change_role)
+        }
         Destination::Node(target) => copy::plan_copy(situation, &member, target, request),
         Destination::SchedulerChoice(requested_node) if move_kind.node_off => {
             out_of_service::plan_out_of_service(situation, &member, requested_node, request)
@@ -130,7 +133,57 @@ pub fn migrate(
         accepted.extend(request.overrides.accept([unconfirmed]).map_err(refused)?);
     }
     let goal = Goal::Migrate { pod: pod_name.clone(), from: member.node.name(), to, empty: is_rebuild };
-    Ok(Plan { summary, notes, confirmations, write_pause, steps, ..situation.plan(id, now, goal, accepted) })
+    let cleanup_notes = retained_notes.iter().cloned().chain(stays_cordoned_note(&member)).collect();
+    let notes = [retained_notes, notes].concat();
+    let mut plan =
+        Plan { summary, notes, cleanup_notes, confirmations, max_downtime, ..situation.plan(id, now, goal, accepted) }
+            .with_phases(phases);
+    for step in plan.steps_mut() {
+        // The undo must remove the copy and the taint even if the member was scaled away, and never becomes ready.
+        if let Undo::Reverse(reversal) = &mut step.undo {
+            for check in &mut reversal.ensures {
+                *check = Check::UnlessScaledDown { from: situation.workload.replicas, check: Box::new(check.clone()) };
+            }
+        }
+    }
+    Ok(plan)
+}
+
+/// Applies `--volume` to a run that is resumed. A member that gets its copy back restarts once more, so the checks before its first
+/// start apply until the end.
+pub fn choose_volume(mut plan: Plan, volume: Option<VolumeChoice>) -> Plan {
+    plan.volume = volume.or(plan.volume);
+    let swap = plan.point_of_no_return().and_then(|step| plan.phase_of(step)).cloned();
+    if let (Some(swap), Some(VolumeChoice::New)) = (swap, plan.volume) {
+        for later in plan.phases.iter_mut().skip_while(|phase| **phase != swap).skip(1) {
+            later.holds.extend(swap.holds.clone());
+            later.holds_after_absence.extend(swap.holds_after_absence.clone());
+        }
+    }
+    plan
+}
+
+/// The phase that evicts a member. If that may be the primary, nobody must have promoted another one before it starts again.
+fn eviction_phase(situation: &Situation<'_>, member: &MemberVolumes<'_>, evict: Step) -> Phase {
+    let restores = no_other_primary(situation, member).map(|_| member.row.pod.clone());
+    let requires = Vec::from_iter(restores.clone().map(|pod| Check::NotReplaced { pod }));
+    Phase {
+        holds_after_absence: roles_known(situation, member),
+        undo: UndoRules { requires, restores, ..UndoRules::default() },
+        ..downtime_phase([evict])
+    }
+}
+
+/// Steps while the member is down. If one fails, the member starts again as it was.
+fn downtime_phase(steps: impl IntoIterator<Item = Step>) -> Phase {
+    Phase { outage: Some(Outage::Down), on_failure: OnFailure::RollBack, ..Phase::of(steps) }
+}
+
+/// Before a member that may be the primary is started, an unknown role counts as a primary.
+fn roles_known(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Check> {
+    Vec::from_iter(
+        no_other_primary(situation, member).map(|_| Check::OtherRolesKnown { pods: vec![member.row.pod.clone()] }),
+    )
 }
 
 /// The target of a migration.
@@ -146,10 +199,12 @@ enum Destination<'a> {
 struct MoveSteps {
     to: Option<NodeName>,
     summary: String,
+    /// On the old volumes.
+    retained_notes: Vec<String>,
     notes: Vec<String>,
     confirmations: Vec<Confirmation>,
-    write_pause: Option<WritePause>,
-    steps: Vec<Step>,
+    max_downtime: Option<Timeout>,
+    phases: Vec<Phase>,
 }
 
 fn cordon(member: &MemberVolumes<'_>, healthy_when: Vec<Check>) -> Step {

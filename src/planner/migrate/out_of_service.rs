@@ -6,6 +6,7 @@ use super::{MemberVolumes, Migrate, MoveSteps, all_healthy, fit, reattach_notes,
 use crate::analyze::report::PodState;
 use crate::model::{Node, NodeName, PodName, StrandedPod};
 use crate::phrase::{agree, kubectl, list};
+use crate::plan::Phase;
 use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Step, Timeout, Undo, When};
 use crate::planner::Situation;
 use crate::planner::objections::node_off_confirmation;
@@ -27,11 +28,8 @@ pub(super) fn plan_out_of_service(
     let unready = other_unready_members(situation, member);
     // Other members that are not ready may be on the same node: the plan does not wait for them.
     let healthy_when = if unready.is_empty() { all_healthy(situation, member) } else { Vec::new() };
-    let mut steps = Vec::new();
-    if !already_tainted {
-        steps.push(add_taint_step(situation, member, requested_node.map(Node::name)));
-    }
-    steps.push(wait_reattached_step(situation, member, sole_candidate, healthy_when));
+    let taint = (!already_tainted).then(|| add_taint_phase(situation, member, requested_node.map(Node::name)));
+    let wait = Phase::of([wait_reattached_step(situation, member, sole_candidate, healthy_when)]);
     let mut notes = if already_tainted {
         vec![format!("{source} already has the out-of-service taint: this plan only waits")]
     } else {
@@ -61,22 +59,23 @@ pub(super) fn plan_out_of_service(
             "{pod_name} is down because {source} is down; the out-of-service taint makes Kubernetes force-delete the \
              pods there and detach their volumes; nothing is copied"
         ),
+        retained_notes: Vec::new(),
         notes,
         confirmations: if already_tainted { Vec::new() } else { vec![node_off_confirmation(source)] },
-        write_pause: None,
-        steps,
+        max_downtime: None,
+        phases: taint.into_iter().chain([wait]).collect(),
     }
 }
 
 /// Adds the out-of-service taint, if the node has sent no heartbeat since the plan was made.
-pub(super) fn add_taint_step(situation: &Situation<'_>, member: &MemberVolumes<'_>, to: Option<NodeName>) -> Step {
+pub(super) fn add_taint_phase(situation: &Situation<'_>, member: &MemberVolumes<'_>, to: Option<NodeName>) -> Phase {
     let (node, pod_name) = (ObjectRef::of(&member.node.meta), member.row.pod.clone());
     let check = |tainted| Check::OutOfService { node: node.clone(), tainted };
     let effect = |tainted| Effect::OutOfService { node: node.clone(), tainted, member: pod_name.clone() };
     let safe_to_move = Check::SafeToMove { pod: pod_name.clone(), to };
     let still_unreachable = unreachable::last_heartbeat(situation, member.node)
         .map(|since| Check::NodeUnreachable { node: node.clone(), since });
-    Step {
+    let step = Step {
         when: When::Always,
         requires: std::iter::once(safe_to_move)
             .chain(still_unreachable)
@@ -87,7 +86,8 @@ pub(super) fn add_taint_step(situation: &Situation<'_>, member: &MemberVolumes<'
         ensures: vec![check(true)],
         undo: Undo::by(effect(false), AppliedWhen::Observed(check(false)), vec![check(false)]),
         timeout: REQUEST_TIMEOUT,
-    }
+    };
+    Phase { holds_after_absence: super::roles_known(situation, member), ..Phase::of([step]) }
 }
 
 /// Notes on the side effects of the taint, and on how to remove it.

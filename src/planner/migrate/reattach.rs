@@ -2,12 +2,12 @@
 //! chooses another node.
 
 use super::{
-    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_SECONDS, cordon, evict, fit, reattach_notes,
-    restart_notes, stays_cordoned_note,
+    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_SECONDS, cordon, evict, eviction_phase, fit,
+    reattach_notes, restart_notes, stays_cordoned_note,
 };
 use crate::model::{Node, NodeName, Phase, Pod, PodName, Resource, Snapshot, Verdict};
 use crate::phrase::list;
-use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Step, Timeout, Undo, When, WritePause};
+use crate::plan::{self, AppliedWhen, Check, Effect, ObjectRef, Outage, Step, Timeout, Undo, When};
 use crate::planner::Situation;
 use crate::planner::judge::deletion_progress;
 
@@ -29,13 +29,17 @@ pub(super) fn plan_reattach(
     if !member.node.unschedulable {
         steps.push(cordon(member, maintenance.rejoined_when.clone()));
     }
-    let first = steps.len();
+
     let undo_note = "the StatefulSet recreates the pod, and the scheduler chooses its node";
-    steps.push(evict(situation, member, requested_node.map(Node::name), request, undo_note));
+    let evict = evict(situation, member, requested_node.map(Node::name), request, undo_note);
     let mut wait = wait_reattached_step(situation, member, sole_candidate, maintenance.healthy_when.clone());
     let after = maintenance.into_steps_after(&mut wait);
-    steps.extend(std::iter::once(wait).chain(after));
-    let pause = WritePause { first, last: first + 1, ..WritePause::default() };
+    let phases = vec![
+        plan::Phase::of(steps),
+        eviction_phase(situation, member, evict),
+        plan::Phase { outage: Some(Outage::Down), ..plan::Phase::of([wait]) },
+        plan::Phase::of(after),
+    ];
     let mut notes = reattach_notes(situation, member);
     notes.push(fit::scheduler_note(&candidates, pod_name));
     notes.extend(ignored_flags_note(request));
@@ -47,10 +51,11 @@ pub(super) fn plan_reattach(
             "only {pod_name} goes down, for its restart and while its volumes are detached from {source} and \
          attached to the new node; nothing is copied"
         ),
+        retained_notes: Vec::new(),
         notes,
         confirmations: Vec::new(),
-        write_pause: Some(pause),
-        steps,
+        max_downtime: None,
+        phases,
     }
 }
 

@@ -1,14 +1,18 @@
 //! Plans a rebuild: the member starts with empty volumes on its own node or another one, and resyncs from the other members.
 
-use super::copy::{API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, stage_step, undo_by};
-use super::out_of_service::{add_taint_step, current_primary, taint_notes};
-use super::{MemberVolumes, Migrate, MoveSteps, evict, restart_notes, stays_cordoned_note};
+use super::copy::{
+    API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, guard_sources, stage_step, undo_by,
+};
+use super::out_of_service::{add_taint_phase, current_primary, taint_notes};
+use super::{
+    MemberVolumes, Migrate, MoveSteps, downtime_phase, evict, eviction_phase, restart_notes, stays_cordoned_note,
+};
 use crate::analyze::find_diverged;
 use crate::analyze::report::PodState;
 use crate::engine::{Rebuild, RebuildRequest, Rejoin};
 use crate::model::{Claim, Code, Known, Needs, Node, Objection, ObjectionKind, PodName, Role, Rule, Severity, Verdict};
 use crate::phrase::{kubectl, list};
-use crate::plan::{Check, Effect, HelperPod, Relocation, RestartCheck, Stage, Step, Timeout, Undo, WritePause};
+use crate::plan::{Check, Effect, HelperPod, Outage, Phase, Relocation, RestartCheck, Stage, Step, Timeout, Undo};
 use crate::planner::objections::node_off_confirmation;
 use crate::planner::promote::{clients, member_server};
 use crate::planner::scale::objections;
@@ -136,45 +140,68 @@ fn clone_steps(relocation: &Relocation, clone: &Rejoin) -> [Step; 2] {
     [helper::run_step(HelperPod { on_new_volumes: true, ..pod }, undo, clone.timeout), delete]
 }
 
-/// Plans the rebuild of a member.
+/// Plans the rebuild of a member. `may_change_role` is whether the user has accepted that it restarts with another role.
 pub(super) fn plan_rebuild(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
     target: &Node,
     request: &Migrate,
+    may_change_role: bool,
 ) -> MoveSteps {
-    let relocation = build_relocation(situation, member, target, request);
-    let node_off = !member.node.is_ready();
+    let relocation = &build_relocation(situation, member, target, request);
+    let (pod, node_off) = (&relocation.member, !member.node.is_ready());
     let adds_taint = node_off && !member.node.is_out_of_service();
-    let mut steps = vec![
-        stage_step(Stage::Protect, &relocation, undo_by(Stage::Unprotect, &relocation), API_STAGE_TIMEOUT),
-        stage_step(Stage::Prepare, &relocation, undo_by(Stage::Discard, &relocation), PREPARE_TIMEOUT),
+    let Rebuild { objection: _, before, clone, resynced_when } = engine_part(situation, pod);
+    let mut prepare = vec![
+        stage_step(Stage::Protect, relocation, undo_by(Stage::Unprotect, relocation), API_STAGE_TIMEOUT),
+        stage_step(Stage::Prepare, relocation, undo_by(Stage::Discard, relocation), PREPARE_TIMEOUT),
     ];
-    let Rebuild { objection: _, before, clone, resynced_when } = engine_part(situation, &member.row.pod);
-    steps.extend(before.into_iter().chain(clone.iter().flat_map(|clone| clone_steps(&relocation, clone))));
-    if adds_taint {
-        steps.push(add_taint_step(situation, member, Some(target.name())));
-    } else if !node_off {
-        // An undo does not wait for replication, which may be broken on the old volumes.
-        let ready =
-            (member.row.state == PodState::Ready).then_some(Check::Ready { ordinals: situation.workload.replicas });
-        steps.extend(block_node_steps(&relocation, Vec::from_iter(ready.filter(|_| !relocation.may_have_diverged))));
-    }
-    let first = steps.len();
-    if !node_off {
-        let undo_note = "the StatefulSet recreates the pod once the node is schedulable";
-        steps.push(evict(situation, member, Some(target.name()), request, undo_note));
-    }
-    steps.extend([
-        reserve_step(situation, member, &relocation),
-        swap_step(situation, &relocation, resynced_when.clone()),
-    ]);
+    prepare.extend(before.into_iter().chain(clone.iter().flat_map(|clone| clone_steps(relocation, clone))));
+    let (reserve, swap) =
+        (reserve_step(situation, member, relocation), swap_step(situation, relocation, resynced_when.clone()));
+    let mut after = Vec::new();
     // If the node is off, the member is already down: the rebuild adds no downtime.
-    let write_pause = (!node_off).then(|| WritePause { first, last: steps.len() - 1, ..WritePause::default() });
-    if !node_off {
-        steps.push(stage_step(Stage::UnblockNode, &relocation, no_undo("the taint is temporary"), API_STAGE_TIMEOUT));
+    let (mut stop, mut swap) = if node_off {
+        let taint = adds_taint.then(|| add_taint_phase(situation, member, Some(target.name())));
+        (Vec::from_iter(taint.into_iter().chain([Phase::of([reserve])])), Phase::of([swap]))
+    } else {
+        // An undo does not wait for replication, which may be broken on the old volumes.
+        let waits = member.row.state == PodState::Ready && !relocation.may_have_diverged;
+        let ready = waits.then_some(Check::Ready { ordinals: situation.workload.replicas });
+        prepare.extend(block_node_steps(relocation, Vec::from_iter(ready)));
+        after.push(stage_step(Stage::UnblockNode, relocation, no_undo("the taint is temporary"), API_STAGE_TIMEOUT));
+        let undo_note = "the StatefulSet recreates the pod once the node is schedulable";
+        let evict = evict(situation, member, Some(target.name()), request, undo_note);
+        let swap = Phase { outage: Some(Outage::Down), ..Phase::of([swap]) };
+        (vec![eviction_phase(situation, member, evict), downtime_phase([reserve])], swap)
+    };
+    guard_sources(&mut stop[0].undo, relocation);
+    let old_volumes = relocation.claims.iter().map(|one| Check::VolumeReachable { volume: one.volume.clone() });
+    swap.undo.requires_if_finished.extend(old_volumes);
+    if node_off || relocation.may_have_diverged || may_change_role {
+        let why = format!(
+            "{pod} was no working replica when it was rebuilt: on its old volume, it may start as a second primary"
+        );
+        swap.undo.risks.push((Rule::OldRole, why));
     }
-    if resynced_when.is_none() {
+    after.extend(resync_steps(relocation, clone.as_ref(), resynced_when.is_none()));
+    let until_swapped = std::iter::once(Phase::of(prepare)).chain(stop).chain([swap]);
+    let replicas = Check::Replicas { are: situation.workload.replicas };
+    MoveSteps {
+        to: Some(target.name()),
+        summary: summary(member, target, node_off, clone.is_some()),
+        retained_notes: vec![retained_note(situation, relocation)],
+        notes: notes(situation, member, relocation, adds_taint, clone.is_some()),
+        confirmations: if adds_taint { vec![node_off_confirmation(&member.node.meta.name)] } else { Vec::new() },
+        max_downtime: None,
+        phases: until_swapped.map(|phase| phase.holding([replicas.clone()])).chain([Phase::of(after)]).collect(),
+    }
+}
+
+/// The steps once the member runs on its new volumes. `waits` if the swap has not waited for the resync.
+fn resync_steps(relocation: &Relocation, clone: Option<&Rejoin>, waits: bool) -> Vec<Step> {
+    let mut steps = Vec::new();
+    if waits {
         let wait = Effect::Wait { description: format!("wait for {} to be in sync", relocation.member) };
         let rejoined = Check::Restart(RestartCheck::Rejoined(relocation.member.clone()));
         let ensures = clone.iter().flat_map(|clone| clone.rejoined_when.clone()).chain([rejoined]).collect();
@@ -182,17 +209,9 @@ pub(super) fn plan_rebuild(
     }
     steps.extend(clone.iter().flat_map(|clone| clone.after.clone()));
     // Only now: if the source has lost its data, the old volume is safest while no member runs on it.
-    let claims = relocation.sources.clone();
-    let finalize = stage_step(Stage::Finalize, &relocation, no_undo("the old volume is kept"), API_STAGE_TIMEOUT);
-    steps.push(Step { requires: vec![Check::ClaimsKept { claims }], ..finalize });
-    MoveSteps {
-        to: Some(target.name()),
-        summary: summary(member, target, node_off, clone.is_some()),
-        notes: notes(situation, member, &relocation, adds_taint, clone.is_some()),
-        confirmations: if adds_taint { vec![node_off_confirmation(&member.node.meta.name)] } else { Vec::new() },
-        write_pause,
-        steps,
-    }
+    let finalize = stage_step(Stage::Finalize, relocation, no_undo("the old volume is kept"), API_STAGE_TIMEOUT);
+    steps.push(Step { requires: vec![Check::ClaimsKept { claims: relocation.sources.clone() }], ..finalize });
+    steps
 }
 
 fn summary(member: &MemberVolumes<'_>, target: &Node, node_off: bool, is_cloned: bool) -> String {
@@ -252,14 +271,7 @@ fn notes(
     adds_taint: bool,
     is_cloned: bool,
 ) -> Vec<String> {
-    let (pod_name, set) = (&relocation.member, &situation.workload.meta.name);
-    let volumes: Vec<String> = relocation.claims.iter().map(|one| format!("pv/{}", one.volume.name)).collect();
-    let mut notes = vec![format!(
-        "the old data of {pod_name} stays on {} until `{}` deletes it; until then, or the next change, `{}` restores the old volumes",
-        list(&volumes),
-        kubectl("stateful rebuild {} --finish -n {}", &[&pod_name, &situation.workload.meta.namespace]),
-        kubectl("stateful undo {} -n {}", &[&set, &situation.workload.meta.namespace])
-    )];
+    let (pod_name, mut notes) = (&relocation.member, Vec::new());
     notes.push(format!(
         "settings that only {pod_name} has on its volume, such as read-only mode or a replication delay, are not kept"
     ));
@@ -286,4 +298,15 @@ fn notes(
     }));
     notes.extend(restart_notes(situation, member));
     notes
+}
+
+fn retained_note(situation: &Situation<'_>, relocation: &Relocation) -> String {
+    let (pod_name, set) = (&relocation.member, &situation.workload.meta.name);
+    let volumes: Vec<String> = relocation.claims.iter().map(|one| format!("pv/{}", one.volume.name)).collect();
+    format!(
+        "the old data of {pod_name} stays on {} until `{}` deletes it; until then, or the next change, `{}` restores the old volumes",
+        list(&volumes),
+        kubectl("stateful rebuild {} --finish -n {}", &[&pod_name, &situation.workload.meta.namespace]),
+        kubectl("stateful undo {} -n {}", &[&set, &situation.workload.meta.namespace])
+    )
 }

@@ -147,7 +147,7 @@ pub(super) fn has_taint(node: &Node, plan: &Plan) -> bool {
 /// Whether nothing is known to prevent the rest of a copy.
 fn can_continue(run: &Run, objects: &Objects<'_>, is_swapped: bool) -> bool {
     let relocation = objects.relocation;
-    let was_evicted = run.plan.write_pause.is_some_and(|pause| run.progress(pause.first) != Progress::Waiting);
+    let was_evicted = run.has_started_downtime();
     let is_running = objects.pod().is_some_and(|pod| pod.node.is_some() && pod.meta.deleting.is_none());
     let has_claims = relocation.claims.iter().all(|relocated| {
         objects

@@ -2,20 +2,7 @@
 
 use super::{MemberVolume, MemberVolumes};
 use crate::model::{Objection, Rule};
-
-/// How the volumes of a member are migrated.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Strategy {
-    /// Chosen per volume: those that are pinned to the node are copied, the others are reattached.
-    #[default]
-    Auto,
-    /// All volumes are detached from the old node and attached to the new one.
-    Reattach,
-    /// All volumes are copied.
-    Copy,
-    /// No volume is migrated: the member starts with empty ones, and resyncs from the other members.
-    Rebuild,
-}
+use crate::plan::Strategy;
 
 /// Refuses if a volume does not support the strategy.
 pub(super) fn objections(member: &MemberVolumes<'_>, strategy: Strategy) -> Vec<Objection> {

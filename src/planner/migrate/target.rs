@@ -51,14 +51,17 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>, 
     if target.meta.uid == member.node.meta.uid && !member.stays {
         return vec![already_on_node(member)];
     }
-    let objection = |why: String| {
-        // Another migration has reserved the node for some seconds.
-        let kind = if why.contains(RELOCATION_TAINT) { ObjectionKind::Transient } else { ObjectionKind::Permanent };
-        Objection { kind, ..fit::unsuitable_nodes(&target.meta.name, &why) }
+    // A migration reserves a node for some seconds. On the member's own node, it is this migration.
+    let (reservations, taints): (Vec<_>, Vec<_>) =
+        target.taints.iter().cloned().partition(|taint| taint.key.starts_with(RELOCATION_TAINT));
+    let lasting = fit::rejection_reasons(situation, member, &Node { taints, ..target.clone() });
+    let is_reserved = !member.stays && !reservations.is_empty();
+    let all = if is_reserved { fit::rejection_reasons(situation, member, target) } else { lasting.clone() };
+    let objection = |why: &String| {
+        let kind = if lasting.contains(why) { ObjectionKind::Permanent } else { ObjectionKind::Transient };
+        Objection { kind, ..fit::unsuitable_nodes(&target.meta.name, why) }
     };
-    // On its own node, that taint is the one of this migration.
-    let reasons = fit::rejection_reasons(situation, member, target).into_iter();
-    reasons.filter(|why| !member.stays || !why.contains(RELOCATION_TAINT)).map(objection).collect()
+    all.iter().map(objection).collect()
 }
 
 /// Refuses the member's current node as the target.

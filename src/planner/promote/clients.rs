@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_named_for_reads, is_primary_label, selects_labels};
+use crate::analyze::route::{Members, Route, address_list, gives_names, is_in_selector};
+use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, selects_labels};
 use crate::engine::MemberServer;
-use crate::model::{AddressList, Endpoint, Meta, Objection, Pod, PodName, Resource, Rule, Service, Snapshot, Verdict};
+use crate::model::{AddressList, Known, Meta, Objection, Pod, PodName, Resource, Rule, Service, Snapshot, Verdict};
 use crate::phrase::kubectl;
 use crate::plan::{AppliedWhen, Check, Effect, EndpointTarget, Goal, ObjectRef, Plan, Step, Timeout, Undo, When};
 use crate::planner::{Situation, gitops};
@@ -25,6 +26,8 @@ pub(in crate::planner) struct ClientRouting {
     pub(in crate::planner) before_fencing: Vec<Step>,
     /// The steps that redirect clients.
     pub(in crate::planner) steps: Vec<Step>,
+    /// The changes that a failover manager makes instead of steps.
+    pub(in crate::planner) awaited: Vec<Check>,
     /// Notes for the plan.
     pub(in crate::planner) notes: Vec<String>,
     /// A Service that selects the primary, if there is one.
@@ -46,11 +49,11 @@ impl ClientRouting {
         self.steps.iter().filter(can_be_reverted).map(repeat).collect()
     }
 
-    /// Removes the steps that a failover manager does itself: it moves the role labels. Returns the checks to wait for instead. Addresses
+    /// Removes the steps that a failover manager does itself: it moves the role labels, and the plan waits for that. Addresses
     /// of Services without selector are not changed either, because it is unknown who maintains them.
-    pub(in crate::planner) fn delegate_to_failover_manager(&mut self) -> Vec<Check> {
-        let mut awaited = Vec::new();
-        let notes = &mut self.notes;
+    pub(in crate::planner) fn delegate_to_failover_manager(&mut self) {
+        let Self { awaited, notes, .. } = self;
+        self.before_fencing.clear();
         notes.clear();
         self.steps.retain(|step| match (&step.effect, &step.applied_when) {
             (Effect::Label { .. }, AppliedWhen::Observed(check)) => {
@@ -64,7 +67,6 @@ impl ClientRouting {
             }
             (_, _) => true,
         });
-        awaited
     }
 }
 
@@ -90,11 +92,10 @@ pub(in crate::planner) fn plan_routing(
     };
     let selectorless: Vec<&Service> = services.iter().filter(has_no_selector).copied().collect();
     let mut redirected = Vec::new();
-    if let (Some(from), Some(candidate)) = (from, candidate) {
-        for service in services
-            .iter()
-            .filter(|service| routes_writes_to(situation, service, from) || routes_writes_to_member(situation, service))
-        {
+    if let (Some(from), Some(candidate)) = (from, candidate)
+        && let Known::Value(route) = route_to(situation, from)
+    {
+        for service in &route.repointable {
             clients.steps.extend(update_selector_step(service, candidate));
             clients.objections.extend(check_other_labels(service, candidate));
             routes.push(format!("service/{}", service.meta.name));
@@ -110,7 +111,7 @@ pub(in crate::planner) fn plan_routing(
             }
             clients.steps.extend(swap_label_steps(key, from, candidate));
         }
-        clients.objections.extend(check_route(situation, from));
+        clients.objections.extend(check_route(situation, &route, from));
         for service in &selectorless {
             if let Some((list, step)) = replace_endpoint_step(situation.snapshot, service, from, candidate) {
                 redirected.push(service.meta.name.as_str());
@@ -139,75 +140,38 @@ fn selectorless_note(snapshot: &Snapshot, service: &Service, from: Option<&Pod>)
     }
 }
 
-/// Whether a Service that selects one pod is meant for writes: by its name, or because it is the only one for this database.
-fn routes_writes_to(situation: &Situation<'_>, service: &Service, primary: &Pod) -> bool {
-    let is_sibling = |pod: &String| *pod != primary.meta.name && situation.set_of(pod).ordinal_of(pod).is_some();
-    let all = situation.snapshot.services.iter().filter(|one| one.meta.namespace == service.meta.namespace);
-    service.selector.get(POD_NAME_LABEL) == Some(&primary.meta.name)
-        && (is_for_writes(service) || !all.filter_map(|one| one.selector.get(POD_NAME_LABEL)).any(is_sibling))
-}
-
-/// Whether a Service for writes selects any member by its name: `kubectl apply` or an abandoned run may have left it at a replica.
-fn routes_writes_to_member(situation: &Situation<'_>, service: &Service) -> bool {
-    let is_member = |pod: &String| situation.set_of(pod).ordinal_of(pod).is_some();
-    is_for_writes(service) && !situation.is_sharded() && service.selector.get(POD_NAME_LABEL).is_some_and(is_member)
-}
-
-/// The reasons why clients would not follow if another member replaced `primary`. The route is found by the pods that Services select.
-pub(in crate::planner) fn check_route(situation: &Situation<'_>, primary: &Pod) -> Vec<Objection> {
-    let (set, name) = (situation.set_of(&primary.meta.name), &primary.meta.name);
-    let others = situation.report.rows.iter().filter(|row| row.wanted && row.pod.0 != *name);
+/// Finds how clients reach a member as the primary.
+pub(in crate::planner) fn route_to<'a>(situation: &Situation<'a>, primary: &Pod) -> Known<Route<'a>> {
+    let others = situation.report.rows.iter().filter(|row| row.wanted && row.pod != primary.name());
     let others: Vec<Pod> = others.map(|row| pod_or_template(situation, &row.pod)).collect();
-    let services = || situation.snapshot.services.iter().filter(|one| one.meta.namespace == set.meta.namespace);
-    let by_name = || {
-        services().filter(|one| routes_writes_to(situation, one, primary) || routes_writes_to_member(situation, one))
-    };
-    let selects_only_primary = |service: &&Service| {
-        selects_labels(service, &primary.meta.labels)
-            && !others.iter().any(|pod| selects_labels(service, &pod.meta.labels))
-    };
-    // Every new pod has the labels of its template, whatever its role is.
-    let is_fixed = |service: &&Service| selects_labels(service, &set.template.labels);
-    let has_role_label = |service: &&Service| {
-        let mut labels = service.selector.iter().filter(|(key, _)| !is_in_selector(situation, key));
-        labels.any(|(key, value)| is_primary_label(key, value)) && selects_labels(service, &primary.meta.labels)
-    };
-    let by_address = |service: &Service| {
-        service.selector.is_empty()
-            && others.iter().any(|to| replace_endpoint_step(situation.snapshot, service, primary, to).is_some())
-    };
-    let can_follow = by_name().next().is_some()
-        || services().filter(|one| !is_fixed(one)).any(|one| has_role_label(&one) || by_address(one));
-    // Beside a Service for writes, the governing one only gives the pods their names, unless it has an address for clients.
-    let gives_names = |service: &Service| service.meta.name == set.service && service.is_headless();
-    let has_other_purpose = |service: &&Service| can_follow && gives_names(service) || is_named_for_reads(service);
-    let fixed = services().filter(selects_only_primary).filter(is_fixed).filter(|one| !has_other_purpose(one));
-    let fixed: Vec<&Service> =
-        fixed.filter(|one| situation.topology.has_manual_roles() || is_for_writes(one)).collect();
+    let sets: Vec<_> = situation.statefulsets().collect();
+    Route::of(
+        situation.snapshot,
+        &Members { sets: &sets, primary, others: &others, is_sharded: situation.is_sharded() },
+    )
+}
 
+/// The reasons why clients would not follow if another member replaced `primary`.
+pub(in crate::planner) fn check_route(situation: &Situation<'_>, route: &Route<'_>, primary: &Pod) -> Vec<Objection> {
+    let (set, name) = (situation.set_of(&primary.meta.name), &primary.meta.name);
+    let has_manual_roles = situation.topology.has_manual_roles();
     let refuse = |measured: String, hint| Rule::Clients.permanent(measured).limit(CLIENTS_FOLLOW).hint(hint);
-    let refuse_fixed =
+    let describe =
         |service: &Service| format!("service/{} selects {name} by the labels of {}", service.meta.name, set.display());
-    let repointable = fixed.iter().filter(|one| !gives_names(one));
+    let fixed = route.fixed.iter().filter(|one| !gives_names(one, set) && (has_manual_roles || is_for_writes(one)));
     let mut objections: Vec<Objection> =
-        repointable.map(|one| refuse(refuse_fixed(one), select_by_name_hint(one, name))).collect();
-    if objections.is_empty()
-        && !can_follow
-        && situation.topology.has_manual_roles()
-        && situation.snapshot.gap(Resource::Services).is_none()
-    {
-        let measured = fixed.first().map_or_else(
+        fixed.map(|one| refuse(describe(one), select_by_name_hint(one, name))).collect();
+    if objections.is_empty() && !route.can_follow() && has_manual_roles {
+        let measured = route.fixed.first().map_or_else(
             || format!("no Service leads only to {name}, so clients may use its name"),
-            |one| refuse_fixed(one),
+            |one| describe(one),
         );
         objections.push(refuse(measured, new_service_hint(situation, primary)));
     }
     let is_failed = !situation.topology.has_role(&primary.name());
-    objections.extend(
-        by_name().filter_map(|one| {
-            gitops::check_service_owner(one).or_else(|| gitops::check_helm(one).filter(|_| !is_failed))
-        }),
-    );
+    let is_reverted =
+        |one: &&Service| gitops::check_service_owner(one).or_else(|| gitops::check_helm(one).filter(|_| !is_failed));
+    objections.extend(route.repointable.iter().filter_map(is_reverted));
     objections
 }
 
@@ -274,7 +238,8 @@ pub(in crate::planner) fn repair_routing(
         clients.steps.extend(lost_role_labels(situation, to));
     }
     for step in abandoned.map(|plan| routing_of(plan, &primary.name())).unwrap_or_default() {
-        let changes_selector = matches!(&step.effect, Effect::Label { key, .. } if is_in_selector(situation, key));
+        let changes_selector =
+            matches!(&step.effect, Effect::Label { key, .. } if is_in_selector(situation.statefulsets(), key));
         if !changes_selector
             && clients.steps.iter().all(|planned| planned.effect.to_string() != step.effect.to_string())
         {
@@ -294,7 +259,8 @@ fn lost_role_labels(situation: &Situation<'_>, primary: &Pod) -> Vec<Step> {
     let only_missing_label = |service: &Service| {
         let mut missing = service.selector.iter().filter(|(key, value)| primary.meta.labels.get(*key) != Some(value));
         let (key, value) = missing.next().filter(|_| missing.next().is_none() && service.selector.len() > 1)?;
-        (is_primary_label(key, value) && !is_in_selector(situation, key)).then(|| (key.clone(), value.clone()))
+        (is_primary_label(key, value) && !is_in_selector(situation.statefulsets(), key))
+            .then(|| (key.clone(), value.clone()))
     };
     let labels: BTreeSet<_> = services.filter_map(only_missing_label).collect();
     let label = |(key, value): (String, String)| {
@@ -309,7 +275,7 @@ fn lost_role_labels(situation: &Situation<'_>, primary: &Pod) -> Vec<Step> {
 fn routing_of(plan: &Plan, primary: &PodName) -> Vec<Step> {
     let Goal::Promote { from, to, .. } = &plan.goal else { return Vec::new() };
     // The journal may be forged, so only the effects are taken from it.
-    let routing = plan.steps.iter().filter_map(|step| routing_step(&step.effect));
+    let routing = plan.steps().filter_map(|step| routing_step(&step.effect));
     let mut steps: Vec<Step> = if to == primary {
         routing.collect()
     } else {
@@ -378,15 +344,14 @@ pub(in crate::planner) fn pod_or_template(situation: &Situation<'_>, member: &Po
     pod
 }
 
-/// Judges [`Check::NoWritesRouted`].
+/// Fails if a Service sends writes to a member by its name.
 pub(in crate::planner) fn no_writes_routed(situation: &Situation<'_>, member: &PodName) -> Verdict {
-    if let Some(gap) = situation.snapshot.gap(Resource::Services) {
-        return Verdict::unknown(gap.to_string());
-    }
-    let pod = pod_or_template(situation, member);
-    let services: Vec<&Service> =
-        situation.snapshot.services.iter().filter(|service| service.meta.namespace == pod.meta.namespace).collect();
-    services.iter().find(|service| routes_writes_to(situation, service, &pod)).map_or(Verdict::Holds, |service| {
+    let route = match route_to(situation, &pod_or_template(situation, member)) {
+        Known::Value(route) => route,
+        Known::Unknown(why) => return Verdict::unknown(format!("Services are unknown ({why})")),
+    };
+    let selecting = route.repointable.iter().find(|service| service.selector.get(POD_NAME_LABEL) == Some(&member.0));
+    selecting.map_or(Verdict::Holds, |service| {
         Verdict::broken(format!(
             "service/{} selects {member} again, which discards all its writes when it becomes a replica; \
              if it is running, save them first, then select the primary",
@@ -450,25 +415,16 @@ fn role_labels<'p>(situation: &Situation<'_>, from: &'p Pod, candidate: &Pod) ->
             || (is_selected(key) && situation.topology.has_manual_roles())
     };
     let primary_labels = from.meta.labels.iter().filter(|(key, value)| is_primary_label(key, value));
-    primary_labels.map(|(key, _)| key.as_str()).filter(|key| differs(key) && !is_in_selector(situation, key)).collect()
+    primary_labels
+        .map(|(key, _)| key.as_str())
+        .filter(|key| differs(key) && !is_in_selector(situation.statefulsets(), key))
+        .collect()
 }
 
-fn is_in_selector(situation: &Situation<'_>, key: &str) -> bool {
-    situation.statefulsets().flat_map(|set| &set.selector.labels).any(|(one, _)| one == key)
-}
-
-/// The step that replaces the old primary's address by the candidate's, for a Service without selector. `None` if the Service also
-/// points to the candidate: then it is not for the primary only.
+/// The step that replaces the old primary's address by the candidate's, for a Service without selector.
 fn replace_endpoint_step(snapshot: &Snapshot, service: &Service, from: &Pod, to: &Pod) -> Option<(AddressList, Step)> {
+    let list = address_list(snapshot, service, from, to)?;
     let (from, to) = (EndpointTarget::of(from)?, EndpointTarget::of(to)?);
-    let belongs_to_service =
-        |one: &&Endpoint| one.namespace == service.meta.namespace && one.service == service.meta.name;
-    let points_to = |one: &&Endpoint, target: &EndpointTarget| one.addresses.contains(&target.address);
-    let mut endpoints = snapshot.endpoints.iter().filter(belongs_to_service);
-    if endpoints.clone().any(|one| points_to(&one, &to)) {
-        return None;
-    }
-    let list = endpoints.find(|one| points_to(one, &from))?.written.clone()?;
     let effect = Effect::ReplaceEndpoint { service: service.meta.name.clone(), list: list.clone(), from, to };
     Some((list, routing_step(&effect)?))
 }

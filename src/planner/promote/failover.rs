@@ -9,7 +9,9 @@ use crate::model::{
     fence_taint, is_at,
 };
 use crate::phrase::{bytes, kubectl, list};
-use crate::plan::{AppliedWhen, Check, Confirmation, Effect, HelperPod, ObjectRef, Plan, Step, Timeout, Undo, When};
+use crate::plan::{
+    AppliedWhen, Check, Confirmation, Effect, HelperPod, ObjectRef, OnFailure, Phase, Plan, Step, Timeout, Undo, When,
+};
 use crate::planner::objections::{node_off_confirmation, node_off_unconfirmed};
 use crate::planner::{Situation, helper};
 
@@ -184,7 +186,12 @@ pub(in crate::planner) fn fence(
         (!situation.topology.has_failover_manager() && !is_fenced(situation, failed)).then(|| set_fence(failed, true));
     let delete_step = situation.pod(&failed.pod).map(|pod| {
         let pod_ref = ObjectRef::of(&pod.meta);
-        let gone = Check::PodGone { pod: pod_ref.clone() };
+        // Without a failover manager, the promotion needs the confirmation of the kubelet.
+        let gone = if failed.node_ready && situation.topology.has_manual_roles() {
+            Check::PodStopped { pod: pod_ref.clone() }
+        } else {
+            Check::PodGone { pod: pod_ref.clone() }
+        };
         // Until it is stopped, the failed primary may accept writes for a moment.
         let loss_unchanged = max_loss.map(|transactions| Check::DataLossAtMost { pod: pod_ref.clone(), transactions });
         // A step that is skipped checks nothing, and a missing pod does not show who has deleted it.
@@ -208,6 +215,19 @@ pub(in crate::planner) fn fence(
         }
     });
     taint.into_iter().chain(delete_step).collect()
+}
+
+/// The phase of one step of [`fence`].
+pub(in crate::planner) fn fence_phase(unfenced: &Phase, step: Step) -> Phase {
+    let mut phase = unfenced.clone();
+    // Once the pod is deleted, the measurement cannot be repeated.
+    if step.requires.iter().any(|check| matches!(check, Check::DataLossAtMost { .. })) {
+        phase.on_failure = OnFailure::RollBack;
+    }
+    if let Undo::Impossible { why } = &step.undo {
+        phase.undo.risks.push((Rule::StaleData, why.clone()));
+    }
+    phase.with([step])
 }
 
 fn set_fence(failed: &FailedPrimary, fenced: bool) -> Step {

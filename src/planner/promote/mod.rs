@@ -3,6 +3,7 @@
 pub(super) mod clients;
 pub(super) mod failover;
 pub(super) mod old_primary;
+mod phases;
 mod repair;
 mod role_reset;
 
@@ -18,9 +19,9 @@ use crate::model::{
     Workload,
 };
 use crate::phrase::{bytes, kubectl, list};
-use crate::plan::{Check, Goal, ObjectRef, Plan, RunId, Step, Timeout, WritePause};
+use crate::plan::{Check, Goal, ObjectRef, Plan, RunId, Timeout};
 use clients::{ClientRouting, check_route, plan_failover_routing, plan_routing, sessions_note};
-use old_primary::{is_safe_restart_recorded, next_restart_backoff, record_safe_restart, replace_pod};
+use old_primary::{is_safe_restart_recorded, next_restart_backoff, replace_pod};
 
 /// A request for a promotion.
 #[derive(Clone, Debug, Default)]
@@ -166,6 +167,7 @@ pub fn measure_data_loss(situation: &Situation<'_>, to: &PodName, request: &Prom
 /// The inputs of a promotion plan.
 pub(super) struct PlanParts {
     pub(super) old_primary: OldPrimary,
+    pub(super) candidate: MemberServer,
     /// The other replicas that take part.
     pub(super) siblings: Vec<PodName>,
     /// Those that do not.
@@ -220,6 +222,7 @@ pub(super) fn plan_parts(situation: &Situation<'_>, to: &PodName, request: &Prom
     let siblings = engine_request.siblings.iter().map(MemberServer::name).collect();
     Ok(PlanParts {
         old_primary: engine_request.old_primary,
+        candidate: engine_request.candidate,
         siblings,
         unreachable: engine_request.unreachable,
         promotion,
@@ -405,7 +408,10 @@ pub(super) fn why_primary_stays(situation: &Situation<'_>, primary: &PodName, ov
     if !situation.topology.has_manual_roles() || !has_others || situation.other_manager().is_some() {
         return None;
     }
-    let by_route = || overrides.remaining(check_route(situation, situation.pod(primary)?)).into_iter().next();
+    let by_route = || {
+        let pod = situation.pod(primary)?;
+        overrides.remaining(check_route(situation, clients::route_to(situation, pod).value()?, pod)).into_iter().next()
+    };
     let why = role_reset::check_fixed_roles(situation).or_else(by_route)?;
     let alternative =
         why.rule.allow().map(|word| format!(" (--allow {word} switches over nevertheless)")).unwrap_or_default();
@@ -476,80 +482,45 @@ fn assemble_plan(
     situation: &Situation<'_>,
     to: &PodName,
     request: &Promote,
-    parts: PlanParts,
+    mut parts: PlanParts,
     id: RunId,
     now: Timestamp,
 ) -> Plan {
-    let max_loss = parts.lost_transactions().value().copied().filter(|_| request.failover != Some(AcceptedLoss::Any));
-    let PlanParts { old_primary, siblings, unreachable, promotion, mut clients } = parts;
-    let from = old_primary.name();
-    let failed_primary =
-        if let OldPrimary::Failed(failed_primary) = &old_primary { Some(failed_primary) } else { None };
-    let (mut notes, mut interim_notes) = (promotion.notes, promotion.interim_notes);
-    notes.extend(left_out_notes(situation, &unreachable, to));
-    interim_notes.extend(sessions_note(situation, &from).filter(|_| !situation.is_sharded()));
-    let mut steps = promotion.before;
-    let first = steps.len();
-    let is_delegated = promotion.redirect == Redirect::ByFailoverManager;
-    if let Some(failed_primary) = failed_primary.filter(|_| promotion.rejoins_when.is_none()) {
-        steps.extend(clients.before_fencing.drain(..).filter(|_| !is_delegated));
-        steps.extend(failover::fence(situation, failed_primary, max_loss, promotion.restart_risk));
+    let from = parts.old_primary.name();
+    let failed = if let OldPrimary::Failed(failed) = &parts.old_primary { Some(failed.clone()) } else { None };
+    if parts.promotion.redirect == Redirect::ByFailoverManager {
+        parts.clients.delegate_to_failover_manager();
     }
-    steps.extend(promotion.fence);
-    let batch_from = promotion.in_one_batch.then_some(steps.len());
-    let awaited = if is_delegated { clients.delegate_to_failover_manager() } else { Vec::new() };
-    let rerouting = clients.repeated_steps();
-    if promotion.redirect != Redirect::AfterPromotion {
-        steps.append(&mut clients.steps);
-    }
-    notes.extend(clients.notes);
-    let promote_index = steps.len();
-    steps.extend(promotion.promote.into_iter().chain(clients.steps));
-    if let (Some(failed_primary), Some(step)) = (failed_primary, steps.get_mut(promote_index)) {
-        step.requires.extend(failover::promotion_preconditions(situation, failed_primary, siblings));
-        interim_notes.extend(failover::interim_notes(situation, failed_primary, to));
-    }
-    if let (Some(failed_primary), Some(rejoined_when)) = (failed_primary, promotion.rejoins_when) {
-        let is_promoted = steps.get(promote_index).and_then(|step| step.applied_when.check()).cloned();
-        steps.extend(failover::delete_after_failover(situation, failed_primary, is_promoted, rejoined_when));
-    }
-    let last = steps.len().saturating_sub(1);
-    steps.extend(promotion.after);
-    if let Some(step) = steps.last_mut() {
-        step.ensures.extend(awaited);
-    }
-    if failed_primary.is_none_or(|failed| !failed.node_ready) {
-        steps.extend(rerouting.clone());
-    }
-    steps.extend(promotion.verify_write);
-    let goal_reached_index = steps.len();
-    if let Some(note) = failed_primary.and_then(|failed| failover::postponed_rejoin_note(situation, failed, to)) {
-        notes.push(note);
-    } else if let Some(failed) = failed_primary {
-        steps.extend(failover::rejoin(situation, failed, promotion.rejoin, promotion.demote_on_return));
-        steps.extend(if failed.node_ready || steps.len() > goal_reached_index { rerouting } else { Vec::new() });
-    }
-    steps.extend(promotion.records_safe_restart.then(|| record_safe_restart(situation, &from, now)));
-    finish(&mut steps, to, request);
-    let goal = Goal::Promote { from: Some(from), to: to.clone(), failover: failed_primary.is_some() };
-    Plan {
-        summary: promotion.summary,
-        notes,
-        interim_notes,
-        unreachable,
-        confirmations: failed_primary.map(failover::confirmations).unwrap_or_default(),
-        write_pause: failed_primary.is_none().then_some(WritePause {
-            limit: None,
-            first,
-            last,
-            batch_from,
-            blocked_steps: promotion.steps_until_commits,
-        }),
-        failed_at: failed_primary.and_then(|failed| failover::failed_at(situation, failed)),
-        can_wait_from: failed_primary.filter(|failed_primary| !failed_primary.node_ready).map(|_| goal_reached_index),
-        steps,
+    let goal = Goal::Promote { from: Some(from.clone()), to: to.clone(), failover: failed.is_some() };
+    let mut plan = Plan {
+        summary: parts.promotion.summary.clone(),
+        notes: [
+            parts.promotion.notes.clone(),
+            left_out_notes(situation, &parts.unreachable, to),
+            parts.clients.notes.clone(),
+        ]
+        .concat(),
+        interim_notes: parts.promotion.interim_notes.clone(),
+        unreachable: parts.unreachable.clone(),
         ..situation.plan(id, now, goal, Vec::new())
+    };
+    plan.interim_notes.extend(sessions_note(situation, &from).filter(|_| !situation.is_sharded()));
+    let phases = match &failed {
+        None => phases::switchover(situation, parts, now),
+        Some(failed) => {
+            plan.notes.extend(failover::postponed_rejoin_note(situation, failed, to));
+            plan.interim_notes.extend(failover::interim_notes(situation, failed, to));
+            plan.confirmations = failover::confirmations(failed);
+            plan.failed_at = failover::failed_at(situation, failed);
+            let max_loss = parts.lost_transactions().value().copied();
+            phases::failover(situation, failed, parts, max_loss.filter(|_| request.failover != Some(AcceptedLoss::Any)))
+        }
+    };
+    let mut plan = phases::keeping_source(plan.with_phases(phases)).with_step_timeout(request.step_timeout);
+    if let Some(first) = plan.steps_mut().next() {
+        first.requires.push(Check::SafeToPromote { pod: to.clone() });
     }
+    plan
 }
 
 /// Notes on the replicas that the plan does not attach to the new primary.
@@ -559,16 +530,6 @@ fn left_out_notes(situation: &Situation<'_>, unreachable: &[PodName], to: &PodNa
         format!("replica {name} is not a pod of the StatefulSet, and is not changed: make it replicate from {to}")
     });
     unreachable.iter().map(|replica| failover::unreachable_note(situation, replica, to)).chain(outside).collect()
-}
-
-/// Makes the first step repeat all checks, and applies `--step-timeout`.
-fn finish(steps: &mut [Step], to: &PodName, request: &Promote) {
-    if let Some(step) = steps.first_mut() {
-        step.requires.push(Check::SafeToPromote { pod: to.clone() });
-    }
-    for step in steps {
-        step.timeout = request.step_timeout.unwrap_or(step.timeout);
-    }
 }
 
 /// The checks of one candidate, those of the engine last.

@@ -5,10 +5,13 @@
 use jiff::Timestamp;
 
 use super::clients::repair_routing;
+use super::phases::{Promoted, keeping_source};
 use super::{Promote, check_roles_known, common_objections, failover, member_server, unexpected_primary};
 use crate::engine::{FailedPrimary, MemberServer, Promotion, RepairRequest};
 use crate::model::{Objection, PodName, Rule};
-use crate::plan::{AppliedWhen, Check, Effect, Goal, Plan, Run, RunId, Step, Timeout, Undo, When};
+use crate::plan::{
+    AppliedWhen, Check, Effect, Goal, OnFailure, Phase, Plan, Run, RunId, Step, Timeout, Undo, UndoRules, When,
+};
 use crate::planner::{Refusal, Situation};
 
 /// Plans a repair with `to` as the primary. It is promoted if no member is the primary. `abandoned` is a promotion that may have
@@ -31,17 +34,25 @@ pub fn repair(
         return Ok(None);
     };
     let clients = repair_routing(situation, &primary, abandoned.map(|run| &run.plan));
-    let promotions = promotion.promote.len();
-    let mut steps = [promotion.promote, clients.steps, promotion.after].concat();
-    let can_wait_from = fenced.as_ref().filter(|fenced| !fenced.node_ready).map(|_| steps.len());
-    if let Some(fenced) = &fenced {
-        steps.extend(failover::rejoin(situation, fenced, promotion.rejoin, promotion.demote_on_return));
-    }
-    if steps.is_empty() && promotion.objections.is_empty() {
+    let promotes = !promotion.promote.is_empty();
+    let rejoin = fenced.iter().map(|fenced| {
+        failover::rejoin(situation, fenced, promotion.rejoin.clone(), promotion.demote_on_return.clone())
+    });
+    let on_failure =
+        if fenced.as_ref().is_some_and(|fenced| !fenced.node_ready) { OnFailure::StayPending } else { OnFailure::Stop };
+    let promoted = Promoted::new(to, fenced.iter().map(|fenced| &fenced.pod), &promotion.promote);
+    let guarded = |steps: Vec<Step>| steps.into_iter().map(|step| guard(step, to)).collect::<Vec<_>>();
+    let phases = [
+        promotion_phase(situation, to, promotion.promote),
+        promoted.redirecting(guarded(clients.steps)),
+        promoted.phase(guarded(promotion.after)),
+        Phase { on_failure, ..promoted.phase(guarded(rejoin.flatten().collect())) },
+    ];
+    if phases.iter().all(|phase| phase.steps.is_empty()) && promotion.objections.is_empty() {
         return Ok(None);
     }
     let mut objections = [common_objections(situation), promotion.objections, clients.objections].concat();
-    if promotions > 0 {
+    if promotes {
         objections.extend(super::role_reset::check_fixed_roles(situation));
         objections.extend(super::role_reset::check_persistent(situation, to));
         objections
@@ -62,25 +73,11 @@ pub fn repair(
         operation: format!("{}, repair with {to} as the primary", situation.display()),
         objections,
     })?;
-    for (index, step) in steps.iter_mut().enumerate() {
-        step.timeout = request.step_timeout.unwrap_or(step.timeout);
-        if index < promotions {
-            step.requires.push(Check::Exist { pods: other_members(situation, to).cloned().collect() });
-        } else {
-            guard(step, to);
-        }
-    }
     let summary = summary(situation, to, fenced.as_ref());
     let goal = Goal::Promote { from: None, to: to.clone(), failover: false };
     let confirmations = fenced.iter().map(failover::data_loss_confirmation).collect();
-    Ok(Some(Plan {
-        summary,
-        notes: promotion.notes,
-        confirmations,
-        can_wait_from,
-        steps,
-        ..situation.plan(id, now, goal, accepted)
-    }))
+    let plan = Plan { summary, notes: promotion.notes, confirmations, ..situation.plan(id, now, goal, accepted) };
+    Ok(Some(keeping_source(plan.with_phases(phases)).with_step_timeout(request.step_timeout)))
 }
 
 fn summary(situation: &Situation<'_>, to: &PodName, fenced: Option<&FailedPrimary>) -> String {
@@ -93,12 +90,25 @@ fn summary(situation: &Situation<'_>, to: &PodName, fenced: Option<&FailedPrimar
     }
 }
 
+/// A member without a pod may have more data than the one that is promoted.
+fn promotion_phase(situation: &Situation<'_>, to: &PodName, mut steps: Vec<Step>) -> Phase {
+    for step in &mut steps {
+        step.requires.push(Check::Exist { pods: other_members(situation, to).cloned().collect() });
+    }
+    let undo = UndoRules { defers: Some(to.clone()), ..UndoRules::default() };
+    Phase {
+        undo,
+        ..Phase::of(steps).holding([Check::NoPrimaryExcept { pods: vec![to.clone()], unless_managed: true }])
+    }
+}
+
 /// A repair runs only while its primary has that role, and is not reverted.
-fn guard(step: &mut Step, primary: &PodName) {
+fn guard(mut step: Step, primary: &PodName) -> Step {
     step.requires.push(Check::Primary { pod: primary.clone() });
     if !step.undo.is_final() {
         step.undo = Undo::NotNeeded { why: "a repair is never reverted".to_owned() };
     }
+    step
 }
 
 fn other_members<'s>(situation: &'s Situation<'_>, primary: &PodName) -> impl Iterator<Item = &'s PodName> {
@@ -195,9 +205,9 @@ fn common_steps(
     let Some(run) = abandoned else {
         return (!objections.is_empty()).then(|| Promotion { objections, ..Promotion::default() });
     };
-    let end = run.plan.point_of_no_return().or(run.plan.write_pause.map(|pause| pause.first)).unwrap_or_default();
+    let end = run.plan.point_of_no_return().or(run.plan.downtime().map(|steps| *steps.start())).unwrap_or_default();
     let is_preparation = |step: &&Step| {
-        matches!(step.effect, Effect::Command { .. }) && run.plan.steps.iter().take(end).any(|early| early == *step)
+        matches!(step.effect, Effect::Command { .. }) && run.plan.steps().take(end).any(|early| early == *step)
     };
     // With this step there is always a run, whose journal records that the leftovers are gone.
     let confirm = Step {

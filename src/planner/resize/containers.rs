@@ -9,8 +9,8 @@ use crate::model::{
     ContainerName, Objection, Overrides, PodName, Rule, UpdateStrategy, is_same_quantity, parse_quantity,
 };
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, Plan, ResizeEffect, Resized, Resources, RestartCheck, RunId, Step, Timeout, Undo,
-    WorkloadRef,
+    AppliedWhen, Check, Effect, Goal, OnFailure, Phase, Plan, ResizeEffect, Resized, Resources, RestartCheck, RunId,
+    Step, Timeout, Undo, UndoRules, WorkloadRef,
 };
 use crate::planner::objections::{check_not_deleting, check_required_reads};
 use crate::planner::restart::hold_step;
@@ -143,29 +143,33 @@ pub fn resize_containers(
         let effect = |to| ResizeEffect::Pod { member: member.clone(), container: container.clone(), to };
         Some(step(effect(to.clone()), effect(previous(sizes.pods.get(member)?))))
     };
-    let mut steps: Vec<Step> = members(situation).iter().filter_map(resize_pod).collect();
+    let updated = Check::Restart(RestartCheck::Updated(WorkloadRef::of(set)));
+    let undo = UndoRules {
+        // During a later rollout, the pods could not be marked as updated.
+        requires_if_finished: vec![updated.clone()],
+        notes: vec!["if the server has grown beyond its previous memory limit, it may be killed".to_owned()],
+        ..UndoRules::default()
+    };
+    // A pending resize could take effect at any time.
+    let pods =
+        Phase { on_failure: OnFailure::RollBack, undo, ..Phase::of(members(situation).iter().filter_map(resize_pod)) };
     let from = previous(&sizes.template);
     let effect = |from: &Resources, to: &Resources| ResizeEffect::PodTemplate {
         container: container.clone(),
         from: from.clone(),
         to: to.clone(),
     };
-    let ensures = vec![Check::Restart(RestartCheck::Updated(WorkloadRef::of(set)))];
-    let template = Step { ensures, ..step(effect(&from, &to), effect(&to, &from)) };
-    if set.update == UpdateStrategy::OnDelete {
-        steps.push(template);
+    let template = Step { ensures: vec![updated], ..step(effect(&from, &to), effect(&to, &from)) };
+    let steps = if set.update == UpdateStrategy::OnDelete {
+        vec![template]
     } else {
         let hold = hold_step(set, true);
         let undo = Undo::by(hold.effect.clone(), hold.applied_when.clone(), hold.ensures.clone());
-        steps.extend([hold, template, Step { undo, ..hold_step(set, false) }]);
-    }
+        vec![hold, template, Step { undo, ..hold_step(set, false) }]
+    };
     let summary = format!("container {container}: {from} -> {to}; nothing restarts");
-    Ok(Plan {
-        summary,
-        notes: notes(situation, &to),
-        steps,
-        ..situation.plan(id, now, Goal::Resize(Resized::Containers), accepted)
-    })
+    let plan = situation.plan(id, now, Goal::Resize(Resized::Containers), accepted);
+    Ok(Plan { summary, notes: notes(situation, &to), ..plan }.with_phases([pods, Phase::of(steps)]))
 }
 
 fn notes(situation: &Situation<'_>, to: &Resources) -> Vec<String> {

@@ -7,8 +7,8 @@ use super::{claim_of, members, orphaned_claims};
 use crate::model::{Claim, Expansion, Known, Objection, PodName, Resource, Rule, Verdict};
 use crate::phrase::{bytes, clause, kubectl, quantity};
 use crate::plan::{
-    Check, Effect, Goal, ObjectRef, Plan, ResizeCheck, ResizeEffect, Resized, RestartKind, RunId, Step, StorageChange,
-    Timeout, Undo,
+    Check, Effect, Goal, ObjectRef, OnFailure, Phase, Plan, ResizeCheck, ResizeEffect, Resized, RestartKind, RunId,
+    Step, StorageChange, Timeout, Undo,
 };
 use crate::planner::{Restart, Situation};
 
@@ -153,6 +153,7 @@ pub(in crate::planner) fn plan_expansion(
         }
     };
     let (first, others) = claims.split_at_checked(1)?;
+    let steps = [first, others].into_iter().filter(|claims| !claims.is_empty()).map(step);
     let unmounted = claims.iter().filter(|claim| !is_mounted(situation, claim));
     Some(Plan {
         summary: "POINT OF NO RETURN: volumes cannot shrink again".to_owned(),
@@ -162,7 +163,7 @@ pub(in crate::planner) fn plan_expansion(
         interim_notes: vec![
             "only if the driver needs it, a second plan restarts the members in the order of roles".to_owned(),
         ],
-        steps: [first, others].into_iter().filter(|claims| !claims.is_empty()).map(step).collect(),
+        phases: vec![Phase { on_failure: OnFailure::Close, ..Phase::of(steps) }],
         ..situation.plan(id, now, Goal::Resize(Resized::Volumes), Vec::new())
     })
 }

@@ -14,8 +14,8 @@ use super::{Action, Restart, Schedule, Situation};
 use crate::model::{Claim, ClaimPolicy, ClaimTemplate, Objection, PodName, Rule, Verdict};
 use crate::phrase::{kubectl, list, quantity};
 use crate::plan::{
-    AppliedWhen, Effect, Goal, Plan, RecreateStage, Recreation, ResizeCheck, ResizeEffect, Resized, RestartKind,
-    Reversal, RunId, Step, StorageChange, Timeout, Undo,
+    AppliedWhen, Effect, Goal, OnFailure, Phase, Plan, RecreateStage, Recreation, ResizeCheck, ResizeEffect, Resized,
+    RestartKind, Reversal, RunId, Step, StorageChange, Timeout, Undo,
 };
 pub use containers::{ContainerResize, ContainerSizes, resize_containers};
 pub use expansion::{Quota, check_quotas};
@@ -188,7 +188,11 @@ pub fn plan_recreation(
     let restore = step(RecreateStage::Restore, Undo::NotNeeded { why: "the settings were temporary".to_owned() });
     Ok(Plan {
         summary: "for about a second, a pod that fails is not replaced".to_owned(),
-        steps: retain.into_iter().chain([replace, restore]).collect(),
+        // The first check of the undo refuses if the StatefulSet is deleted.
+        phases: vec![Phase {
+            on_failure: OnFailure::RollBack,
+            ..Phase::of(retain.into_iter().chain([replace, restore]))
+        }],
         ..situation.plan(id, now, Goal::Resize(Resized::Template), Vec::new())
     })
 }
@@ -243,7 +247,7 @@ pub fn storage_notes(situation: &Situation<'_>, kind: RestartKind, storage: &Sto
 
 /// Evaluates a condition of a resize.
 pub(super) fn judge(check: &ResizeCheck, plan: &Plan, situation: &Situation<'_>) -> Verdict {
-    match (check, plan.part_of.as_ref().and_then(|rolling| rolling.storage.as_ref())) {
+    match (check, plan.rolling().and_then(|rolling| rolling.storage.as_ref())) {
         (ResizeCheck::NotDeleted, _) => Verdict::from_iter(check_not_deleting(situation)),
         (ResizeCheck::Expanded(claim), Some(storage)) => {
             expansion::judge_claim(situation, claim, |found| expansion::is_expanded(situation, storage, found))

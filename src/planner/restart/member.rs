@@ -8,7 +8,8 @@ use crate::analyze::start_failure;
 use crate::engine::Maintenance;
 use crate::model::{CopyState, Known, Needs, PodManagement, PodName, Resource, Role, Verdict};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, ObjectRef, Plan, PlannedState, RestartCheck, RunId, Step, Timeout, Undo, When,
+    AppliedWhen, Check, Effect, Goal, ObjectRef, OnFailure, Phase, Plan, PlannedState, RestartCheck, RunId, Step,
+    Timeout, Undo, When,
 };
 use crate::planner::Situation;
 use crate::planner::judge::{deletion_progress, judge_deleted};
@@ -94,7 +95,8 @@ pub(super) fn plan(
     let timeout = Timeout::seconds(situation.pod_stop_seconds() + START_SECONDS);
     steps.push(Step { ensures, ..Step::idempotent(Effect::Wait { description }, undo, timeout) });
     steps.extend(after);
-    Some(Plan { steps, ..situation.plan(id, now, Goal::Restart { pod: member.clone() }, Vec::new()) })
+    let plan = situation.plan(id, now, Goal::Restart { pod: member.clone() }, Vec::new());
+    Some(plan.with_phases([Phase { on_failure: OnFailure::Close, ..Phase::of(steps) }]))
 }
 
 /// A PDB protects only ready pods, but refuses to evict the others too while it is violated.

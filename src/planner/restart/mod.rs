@@ -12,6 +12,7 @@ use jiff::Timestamp;
 
 use super::objections::check_not_deleting;
 use super::promote::why_primary_stays;
+use super::stop::{Disruption, may_stop};
 use super::{Promote, Refusal, Situation, candidates, resize};
 use crate::analyze::report::{PodState, Row};
 use crate::model::{
@@ -205,7 +206,7 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
     let pending = restart.pending(situation);
     let is_held_first = !rollout::hold_steps(situation, restart).is_empty();
     let mut actions = Vec::from_iter(is_held_first.then_some(Action::Hold));
-    let mut objections = database_objections(situation, restart);
+    let (mut objections, mut foreseen) = (database_objections(situation, restart), Vec::new());
     let unhealthy = safety::check_members(situation, restart, None);
     let is_healthy = unhealthy.is_empty();
     // The hold is urgent, and a pod that does not run is the reason for the rollout.
@@ -233,6 +234,9 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
                 false
             }
             Some(Ok(to)) => {
+                // The old primary takes the place of its successor, and is then as safe to stop as that one is now.
+                let successor = situation.report.rows.iter().filter(|row| Some(&row.pod) == to.as_ref());
+                foreseen.extend(successor.flat_map(|row| may_stop(situation, row, Disruption::Restart, false)));
                 actions.push(Action::Switchover { from: row.pod.clone(), to });
                 true
             }
@@ -255,6 +259,7 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
     actions.extend((!rollout::release_steps(situation, restart).is_empty()).then_some(Action::Release));
     objections.dedup();
     objections.retain(|one| !actions.is_empty() || !matches!(one.rule, Rule::Owner | Rule::Operator));
+    objections.extend(foreseen.into_iter().filter(|one| restart.overrides.allows(one.rule)));
     Ok(Schedule { accepted: restart.overrides.accept(objections)?, actions })
 }
 
@@ -265,7 +270,7 @@ pub fn plan_action(
     action: &Action,
     (id, now): (RunId, Timestamp),
 ) -> Option<Plan> {
-    let mut plan = match action {
+    let plan = match action {
         Action::Restart { pod, as_primary } => {
             member::plan(&situation.of_set(situation.set_of(pod.as_str()))?, restart, (pod, *as_primary), (id, now))?
         }
@@ -274,17 +279,13 @@ pub fn plan_action(
         Action::Expand => resize::plan_expansion(situation, restart, (id, now))?,
         Action::Switchover { .. } | Action::Recreate => return None,
     };
-    plan.accepted = outline(situation, restart).map(|schedule| schedule.accepted).unwrap_or_default();
-    for step in &mut plan.steps {
-        step.timeout = restart.rolling.step_timeout.unwrap_or(step.timeout);
-    }
-    Some(plan)
+    Some(plan.with_step_timeout(restart.rolling.step_timeout))
 }
 
 /// Evaluates a condition of a rolling restart.
 pub(super) fn judge(check: &RestartCheck, plan: &Plan, situation: &Situation<'_>) -> Verdict {
     match check {
-        RestartCheck::Safe { pod, state } => match plan.part_of.clone() {
+        RestartCheck::Safe { pod, state } => match plan.rolling().cloned() {
             Some(rolling) => {
                 let restart = Restart { rolling, overrides: plan.overrides() };
                 Verdict::from_iter(safety::recheck(situation, &restart, pod, *state))

@@ -10,7 +10,8 @@ use crate::model::{
 };
 use crate::phrase::{kubectl, list};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, Plan, RestartCheck, RestartKind, RunId, Step, Timeout, Undo, When, WorkloadRef,
+    self, AppliedWhen, Check, Effect, Goal, OnFailure, Plan, RestartCheck, RestartKind, RunId, Step, Timeout, Undo,
+    When, WorkloadRef,
 };
 use crate::planner::Situation;
 
@@ -85,7 +86,9 @@ pub(super) fn plan(situation: &Situation<'_>, restart: &Restart, held: bool, (id
     let steps = if held { hold_steps(situation, restart) } else { release_steps(situation, restart) };
     let owner = situation.report.head.owner.as_ref().filter(|_| held && restart.rolling.revert.is_some());
     let notes = owner.map(|owner| format!("{} still has the other template: correct it there, too", owner.title));
-    Plan { steps, notes: Vec::from_iter(notes), ..situation.plan(id, now, Goal::Rollout { held }, Vec::new()) }
+    let on_failure = if held { OnFailure::Stop } else { OnFailure::Close };
+    Plan { notes: Vec::from_iter(notes), ..situation.plan(id, now, Goal::Rollout { held }, Vec::new()) }
+        .with_phases([plan::Phase { on_failure, ..plan::Phase::of(steps) }])
 }
 
 /// The reasons why pods would get another revision than planned, or be replaced by others.

@@ -7,7 +7,9 @@ use crate::analyze::report::{PodState, Row, RowClaim};
 use crate::engine::{Removal, RemovalRequest};
 use crate::model::{Known, NodeName, Objection, Overrides, PodName, Role, Rule, Snapshot, Verdict};
 use crate::phrase::{bytes, count, kubectl};
-use crate::plan::{AppliedWhen, Check, Effect, Goal, ObjectRef, Plan, RunId, Step, Timeout, Undo, When};
+use crate::plan::{
+    AppliedWhen, Check, Effect, Goal, ObjectRef, Phase, Plan, RunId, Step, Timeout, Undo, UndoRules, When,
+};
 use crate::planner::{Refusal, Situation, gitops};
 
 /// Time on top of the grace period of a pod: detaching volumes, and delays of the control plane.
@@ -46,7 +48,7 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
         let operation = format!("{}, {} -> {} replicas", situation.display(), set.replicas, request.to);
         Refusal { operation, objections }
     })?;
-    let (mut steps, mut notes, mut needs_scale_up, mut is_stale) = (Vec::new(), Vec::new(), false, false);
+    let (mut phases, mut notes, mut needs_scale_up, mut is_stale) = (Vec::new(), Vec::new(), false, false);
     for (row, to) in situation.removed(request.to).zip((request.to..set.replicas).rev()) {
         // If the whole database stops, its members keep their slots and votes, so that they can start together again.
         let stops_all = situation.remaining(request.to).next().is_none();
@@ -62,7 +64,7 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
                 kubectl("stateful migrate {} --finish -n {}", &[&row.pod, &set.meta.namespace])
             )
         }));
-        steps.extend(removal_steps(situation, request, row, removal, to));
+        phases.extend(removal_phases(situation, request, row, removal, to));
     }
     notes.extend((needs_scale_up && request.to > 0).then(|| {
         let command = kubectl("stateful scale-up {} --by 1 -n {}", &[&set.meta.name, &set.meta.namespace]);
@@ -76,7 +78,9 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
     notes.extend(crate::engine::addition_note(situation.engine).filter(|_| request.to == 2).map(str::to_owned));
     notes.extend(gitops::revert_notes(situation, request.to));
     let goal = Goal::ScaleDown { from: set.replicas, to: request.to };
-    Ok(Plan { notes, steps, ..situation.plan(id, now, goal, accepted) })
+    Ok(Plan { notes, ..situation.plan(id, now, goal, accepted) }
+        .with_phases(phases)
+        .with_step_timeout(request.step_timeout))
 }
 
 fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> {
@@ -119,11 +123,11 @@ pub(in crate::planner) fn removal(
     removal
 }
 
-/// The steps to remove one ordinal: the engine's preparation, the scale-down, the engine's cleanup, the PVCs.
-fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, removal: Removal, to: u32) -> Vec<Step> {
+/// The removal of one ordinal: the engine's preparation, the scale-down, the engine's cleanup, the PVCs.
+fn removal_phases(situation: &Situation<'_>, request: &ScaleDown, row: &Row, removal: Removal, to: u32) -> [Phase; 4] {
     let Removal { before, still_empty, removed_when, rejoined_when, after, stale_volume_reason, .. } = removal;
     let pod = situation.pod(&row.pod).map(|pod| ObjectRef::of(&pod.meta));
-    let mut steps = before;
+
     let is_no_replica =
         (to == 0 || row.role == Known::Value(Role::Detached)) && situation.remaining(to).next().is_some();
     let undo = match stale_volume_reason {
@@ -151,21 +155,18 @@ fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, remo
     let mut scale = scale_step(situation, row, pod, removed_when, undo, to);
     scale.requires.extend(still_empty.map(|empty| Check::StillEmpty(Box::new(empty))));
     scale.requires.extend(request.delete_pvcs.then_some(kept));
-    steps.push(scale);
-    steps.extend(after);
-    if request.delete_pvcs {
-        steps.extend(
-            own_claims(situation, row)
-                .into_iter()
-                .filter_map(|claim| delete_claim_step(situation, claim, safe.clone())),
-        );
-    }
-    if let Some(timeout) = request.step_timeout {
-        for step in &mut steps {
-            step.timeout = timeout;
-        }
-    }
-    steps
+    let claims = if request.delete_pvcs { own_claims(situation, row) } else { Vec::new() };
+    let deletions = claims.into_iter().filter_map(|claim| delete_claim_step(situation, claim, safe.clone()));
+    // Such a member could only return as a new one, which may start a second primary or cluster. So its removal stays prepared.
+    let barrier = Some("members without usable PVCs stay removed: `scale-up` adds them as new ones".to_owned());
+    let for_good = Phase { undo: UndoRules { barrier, ..UndoRules::default() }, ..Phase::default() };
+    let (with_member, without_member) = ([Check::Replicas { are: to + 1 }], [Check::Replicas { are: to }]);
+    [
+        Phase::of(before).holding(with_member.clone()),
+        for_good.with([scale]).holding(with_member),
+        Phase::of(after).holding(without_member.clone()),
+        for_good.with(deletions).holding(without_member),
+    ]
 }
 
 /// The check that the first `replicas` ordinals still have their PVCs.

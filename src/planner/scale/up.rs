@@ -11,6 +11,7 @@ use crate::model::{
     Code, Known, Member, Objection, ObjectionKind, Overrides, PodName, Role, Rule, Severity, Verdict, fence_taint,
 };
 use crate::phrase::{bytes, list};
+use crate::plan::Phase;
 use crate::plan::{AppliedWhen, Check, Effect, Goal, ObjectRef, Plan, RunId, Step, Timeout, Undo, When};
 use crate::planner::promote::{self, clients};
 use crate::planner::{Refusal, Situation, gitops};
@@ -73,21 +74,19 @@ pub fn scale_up(situation: &Situation<'_>, request: &ScaleUp, id: RunId, now: Ti
         plan.notes.extend(
             addition.manual_command.map(|command| format!("if {pod} does not join by itself, add it with `{command}`")),
         );
-        add_steps(&mut plan, situation, &member, &orphaned, addition);
+        add_phases(&mut plan, situation, &member, &orphaned, addition);
     }
     plan.accepted = request.overrides.accept(objections).map_err(|objections| {
         let operation = format!("{}, {} -> {} replicas", situation.display(), set.replicas, request.to);
         Refusal { operation, objections }
     })?;
-    for step in &mut plan.steps {
-        step.timeout = request.step_timeout.unwrap_or(step.timeout);
-    }
+
     plan.notes.extend(gitops::revert_notes(situation, request.to));
-    Ok(plan)
+    Ok(plan.with_step_timeout(request.step_timeout))
 }
 
-/// The steps to add one ordinal: the PVCs, the engine's preparation, the scale-up, the engine's steps, the wait.
-fn add_steps(
+/// The addition of one ordinal: the PVCs, the engine's preparation, the scale-up, the engine's steps, the wait.
+fn add_phases(
     plan: &mut Plan,
     situation: &Situation<'_>,
     member: &AdditionRequest<'_>,
@@ -103,7 +102,7 @@ fn add_steps(
             Check::SafeToAdd { pod: pod.clone(), revision: revision.clone(), deletes_pvcs },
         ]
     };
-    let mut requires = safe(false);
+    let (mut requires, mut steps) = (safe(false), Vec::new());
     if member.reuses_volume {
         let claims = situation.snapshot.claims.iter().filter(|claim| claim.meta.namespace == set.meta.namespace);
         let own = claims.filter(|claim| orphaned.iter().any(|one| one.claim.name == claim.name()));
@@ -112,15 +111,16 @@ fn add_steps(
         requires.push(Check::ClaimsKept { claims });
     } else {
         let requires = [safe(true), vec![remaining_claims_kept(situation, set.replicas)]].concat();
-        plan.steps.extend(orphaned.iter().filter_map(|one| delete_claim_step(situation, &one.claim, requires.clone())));
+        steps.extend(orphaned.iter().filter_map(|one| delete_claim_step(situation, &one.claim, requires.clone())));
     }
-    plan.steps.extend(addition.before.into_iter().map(|step| Step { requires: requires.clone(), ..step }));
+    steps.extend(addition.before.into_iter().map(|step| Step { requires: requires.clone(), ..step }));
     let undo = Undo::Impossible { why: format!("{pod} may have data or a vote; `scale-down` removes it") };
     let scale = Step::observed(Effect::SetReplicas { from, to }, Check::Replicas { are: to }, undo, CREATE_TIMEOUT);
     let ensures = vec![Check::Replicas { are: to }, Check::Exist { pods: vec![pod.clone()] }];
-    plan.steps.push(Step { requires, ensures, ..scale });
-    plan.steps.extend(addition.after.into_iter().map(|step| Step { timeout: JOIN_TIMEOUT, ..step }));
-    plan.steps.push(Step {
+    steps.push(Step { requires, ensures, ..scale });
+    plan.phases.push(Phase::of(steps).holding([Check::Replicas { are: from }]));
+    let after = addition.after.into_iter().map(|step| Step { timeout: JOIN_TIMEOUT, ..step });
+    let wait = Step {
         when: When::Always,
         requires: Vec::new(),
         effect: Effect::Wait { description: format!("wait for {pod} to join") },
@@ -128,7 +128,8 @@ fn add_steps(
         ensures: vec![Check::Ready { ordinals: to }, Check::InSync { pod: pod.clone() }],
         undo: Undo::NotNeeded { why: "waiting changes nothing".to_owned() },
         timeout: JOIN_TIMEOUT,
-    });
+    };
+    plan.phases.push(Phase::of(after.chain([wait])).holding([Check::Replicas { are: to }]));
 }
 
 /// The reasons against any new member: the current ones must be a healthy cluster, as after a scale-down.

@@ -88,7 +88,7 @@ fn wrong_screens(installation: &Installation) -> Vec<String> {
 
 /// Plans a restart with the overrides of an outage. It must restart every member, and the primary last.
 fn wrong_restart(scene: &Scene, database: &Database) -> Option<String> {
-    let allowed = "downtime,empty-primary,ephemeral,no-replica,operator,role-reset,unknown-role,unlogged";
+    let allowed = "downtime,data-loss,redundancy,revert,split-brain,unknown-role";
     let output = scene.run(&["restart", database.sets[0], "--allow", allowed, "--unverified", "--dry-run"]);
     let restarted: Vec<&str> =
         output.stdout.lines().filter_map(|line| Some(line.split_once("  restart ")?.1)).collect();

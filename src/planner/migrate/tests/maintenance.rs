@@ -53,18 +53,18 @@ fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
         .split(' ')
         .collect();
     assert_eq!(stages(&plan), all);
-    let pause = plan.write_pause.expect("a pause");
-    assert_eq!((pause.first, pause.last), (6, 11), "it rejoins before its pod is ready");
+    let pause = plan.downtime().unwrap();
+    assert_eq!((*pause.start(), *pause.end()), (6, 11), "it rejoins before its pod is ready");
     let is_member = ["db-2 has rejoined the cluster"];
-    assert_eq!(describe_checks(&plan.steps[11].ensures), is_member);
+    assert_eq!(describe_checks(&plan.step(11).unwrap().ensures), is_member);
     assert_eq!(
-        describe_checks(&plan.steps[12].ensures),
+        describe_checks(&plan.step(12).unwrap().ensures),
         ["allocation of replicas is enabled", "cluster health is green", "db-2 is ready on node-4", "3 pods are ready"]
     );
     // The undo in its order: the member returns to its node, rejoins, and then the setting is restored.
-    assert_eq!(describe_undo(&plan.steps[4]), is_member);
+    assert_eq!(describe_undo(&plan.step(4).unwrap()), is_member);
     assert_eq!(
-        describe_undo(&plan.steps[3]),
+        describe_undo(&plan.step(3).unwrap()),
         ["allocation of replicas is enabled", "cluster health is green", "3 pods are ready"]
     );
 }
@@ -73,8 +73,11 @@ fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
 fn allocation_is_enabled_again_if_nothing_is_copied() {
     let plan = plan_migration(network(|_| ()));
     assert_eq!(stages(&plan), ["disable", "cordon", "evict", "wait", "enable"]);
-    assert_eq!(describe_checks(&plan.steps[3].ensures), ["spec.replicas is 3", "db-2 has rejoined the cluster"]);
-    let last = describe_checks(&plan.steps[4].ensures);
+    assert_eq!(
+        describe_checks(&plan.step(3).unwrap().ensures),
+        ["spec.replicas is 3", "db-2 has rejoined the cluster"]
+    );
+    let last = describe_checks(&plan.step(4).unwrap().ensures);
     assert_eq!(
         last[2..],
         [
@@ -83,6 +86,6 @@ fn allocation_is_enabled_again_if_nothing_is_copied() {
             "3 pods are ready"
         ]
     );
-    let pause = plan.write_pause.expect("a pause");
-    assert_eq!((pause.first, pause.last), (2, 3));
+    let pause = plan.downtime().unwrap();
+    assert_eq!((*pause.start(), *pause.end()), (2, 3));
 }

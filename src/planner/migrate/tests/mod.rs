@@ -26,6 +26,7 @@ fn cluster(change: impl FnOnce(&mut TestCluster)) -> TestCluster {
         let mut class = StorageClass { waits_for_consumer: true, ..StorageClass::default() };
         "fast".clone_into(&mut class.meta.name);
         cluster.snapshot.classes = vec![class];
+        cluster.topology.authority = crate::model::Authority::DataDirectory;
         change(cluster);
     })
 }
@@ -61,7 +62,7 @@ fn stages(plan: &Plan) -> Vec<String> {
         let first = effect.to_string().split(' ').next().unwrap_or_default().to_owned();
         if let Effect::Relocate { stage, .. } = effect { format!("{stage:?}") } else { first }
     };
-    plan.steps.iter().map(|step| word(&step.effect)).collect()
+    plan.steps().map(|step| word(&step.effect)).collect()
 }
 
 #[test]
@@ -73,11 +74,11 @@ fn a_replica_goes_to_the_node_with_the_fewest_members() {
         .split(' ')
         .collect();
     assert_eq!(stages(&plan), all);
-    let pause = plan.write_pause.unwrap();
-    assert_eq!((all[pause.first], all[pause.last]), ("evict", "AwaitMember"), "the member is down for these");
-    let last = plan.steps.iter().position(|step| matches!(step.undo, Undo::PointOfNoReturn { .. })).unwrap();
+    let pause = plan.downtime().unwrap();
+    assert_eq!((all[*pause.start()], all[*pause.end()]), ("evict", "AwaitMember"), "the member is down for these");
+    let last = plan.steps().position(|step| matches!(step.undo, Undo::PointOfNoReturn { .. })).unwrap();
     assert_eq!(all[last], "Swap", "everything before it can be undone");
-    let ensured = |at: usize| plan.steps[at].ensures.iter().map(ToString::to_string).collect::<Vec<_>>();
+    let ensured = |at: usize| plan.step(at).unwrap().ensures.iter().map(ToString::to_string).collect::<Vec<_>>();
     assert_eq!(ensured(last), ["db-2 is scheduled on node-4"], "it may write there from now on, ready or not");
     assert_eq!(ensured(10), ["db-2 is ready on node-4", "3 pods are ready", "db-2 receives WAL"]);
 }
@@ -95,7 +96,7 @@ fn a_member_that_is_not_ready_is_migrated_only_with_an_override() {
     assert_eq!(codes, [("movedUnready", Some(Allow::Crash))]);
     let allowed = Migrate { overrides: Overrides::Given(vec![Allow::Crash]), ..Migrate::default() };
     let plan = plan_migration(&unhealthy(|_| ()), "db-2", &allowed).unwrap();
-    let Undo::Reverse(uncordon) = &plan.steps[3].undo else { panic!("{:?}", plan.steps[3]) };
+    let Undo::Reverse(uncordon) = &plan.step(3).unwrap().undo else { panic!("{:?}", plan.step(3).unwrap()) };
     assert_eq!(uncordon.ensures, [], "the undo does not wait for a member that was not ready");
     let refusal =
         plan_migration(&unhealthy(|cluster| cluster.snapshot.pdbs.push(mk_pdb("second", 1))), "db-2", &allowed);
@@ -110,7 +111,7 @@ fn the_new_volume_has_the_largest_of_all_requested_sizes() {
         &Migrate::default(),
     );
     let plan = plan.unwrap();
-    let Effect::Relocate { relocation, .. } = &plan.steps[0].effect else { panic!("{plan:?}") };
+    let Effect::Relocate { relocation, .. } = &plan.step(0).unwrap().effect else { panic!("{plan:?}") };
     assert_eq!(relocation.claims[0].bytes, 30 * GIB);
 }
 
@@ -118,7 +119,7 @@ fn the_new_volume_has_the_largest_of_all_requested_sizes() {
 fn each_reason_to_refuse_has_its_code() {
     let cases: [(&str, Change); 22] = [
         ("finalizer", |cluster| cluster.claim(2).meta.finalizers.push("example.com/backup".to_owned())),
-        ("block", |cluster| cluster.claim(2).volume_mode = "Block".to_owned()),
+        ("unsupported", |cluster| cluster.claim(2).volume_mode = "Block".to_owned()),
         ("unsupported", |cluster| cluster.claim(2).access_modes = vec!["ReadWriteOncePod".to_owned()]),
         ("resize", |cluster| {
             let resizing = crate::analyze::tests::build::condition("FileSystemResizePending", "True", "", "");
@@ -147,15 +148,15 @@ fn each_reason_to_refuse_has_its_code() {
             cluster.set().template.ephemeral_volumes = vec![volume];
         }),
         ("pdb", |cluster| cluster.snapshot.pdbs.push(mk_pdb("second", 1))),
-        ("unsafe", |cluster| cluster.snapshot.pdbs[0].disruptions_allowed = 0),
-        ("unsafe", |cluster| cluster.not_ready(1)),
-        ("source", |cluster| cluster.node_down(2)),
-        ("shared", |cluster| {
+        ("pdb", |cluster| cluster.snapshot.pdbs[0].disruptions_allowed = 0),
+        ("memberDown", |cluster| cluster.not_ready(1)),
+        ("node", |cluster| cluster.node_down(2)),
+        ("claim", |cluster| {
             let mut other = mk_pod("report", 0, "node-3");
             other.claims = vec![("data".to_owned(), "data-db-2".into())];
             cluster.snapshot.pods.push(other);
         }),
-        ("architecture", |cluster| {
+        ("unsupported", |cluster| {
             cluster.node(2).meta.labels.insert("kubernetes.io/arch".to_owned(), "s390x".to_owned());
         }),
         ("notRead", |cluster| cluster.gap(Resource::Volumes, "forbidden")),
@@ -239,8 +240,8 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
         finish(&situation(cluster), &PodName(member.to_owned()), &Overrides::default(), id, cluster.snapshot.taken_at)
     };
     let plan = end(&cluster(kept), "db-2").unwrap();
-    assert_eq!(plan.steps.iter().map(|step| step.effect.to_string()).collect::<Vec<_>>(), ["delete pv/pv-old"]);
-    assert!(matches!(plan.steps[0].undo, Undo::Impossible { .. }));
+    assert_eq!(plan.steps().map(|step| step.effect.to_string()).collect::<Vec<_>>(), ["delete pv/pv-old"]);
+    assert!(matches!(plan.step(0).unwrap().undo, Undo::Impossible { .. }));
     assert!(plan.interim_notes[0].ends_with("copy of the data of db-2; it has been unused for 3h"), "{:?}", plan.notes);
     let orphaned = cluster(|cluster| {
         kept(cluster);
@@ -248,7 +249,7 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
     });
     let plan = end(&orphaned, "db-2").unwrap();
     assert_eq!(
-        plan.steps[0].effect.to_string(),
+        plan.step(0).unwrap().effect.to_string(),
         "delete pv/pv-old (only the object, not its data)",
         "no provisioner could delete its data"
     );
@@ -282,7 +283,7 @@ fn a_cordon_does_not_hide_that_the_other_replica_may_be_behind() {
         cluster.node(2).unschedulable = true;
         cluster.member(1).lag = None;
     });
-    assert_eq!(reasons, ["unsafe"]);
+    assert_eq!(reasons, ["lag"]);
 }
 
 #[test]

@@ -50,16 +50,17 @@ fn a_node_without_heartbeat_is_tainted_once_its_name_was_typed() {
     assert_eq!(plan.goal.to_string(), "migrate db-2 off node-3");
     let typed: Vec<&str> = plan.confirmations.iter().map(|one| one.word.as_str()).collect();
     assert_eq!(typed, ["node-3"]);
-    assert_eq!(plan.write_pause, None, "db-2 was down before");
-    let requires: Vec<String> = plan.steps[0].requires.iter().map(ToString::to_string).collect();
+    assert_eq!(plan.downtime(), None, "db-2 was down before");
+    let requires: Vec<String> = plan.step(0).unwrap().requires.iter().map(ToString::to_string).collect();
     assert_eq!(requires, ["db-2 is safe to migrate to another node", "node/node-3 sends no heartbeats"]);
     assert!(
-        plan.steps[0]
+        plan.step(0)
+            .unwrap()
             .requires
             .iter()
             .all(|check| check.required_reads().everything && check.required_reads().attachments)
     );
-    let Check::Reattached { from, volumes, .. } = &plan.steps[1].ensures[0] else { panic!("{plan:?}") };
+    let Check::Reattached { from, volumes, .. } = &plan.step(1).unwrap().ensures[0] else { panic!("{plan:?}") };
     assert_eq!((from.name.as_str(), volumes[0].name.as_str()), ("node-3", "pv-2"));
     let notes = plan.notes.join("; ");
     for description in ["node-3 has sent no heartbeat for 95 s", "--finish", "the taint deletes no other pod on node-3"]
@@ -76,7 +77,7 @@ fn without_a_prompt_an_override_must_confirm_that_the_node_is_off() {
     assert_eq!(refused.objections[0].rule.allow(), Some(Allow::NodeOff));
     assert_eq!(
         objection_messages(&refused),
-        ["node: node/node-3 is NotReady: it is unknown whether db-2 still runs there"]
+        ["nodeOff: node/node-3 is NotReady: it is unknown whether db-2 still runs there"]
     );
     let allowed = Migrate { overrides: Overrides::Given(vec![Allow::NodeOff]), ..not_probed };
     assert!(plan_migration(&cluster_with_node_off(|_| ()), "db-2", &allowed).is_ok());
@@ -85,19 +86,19 @@ fn without_a_prompt_an_override_must_confirm_that_the_node_is_off() {
 #[test]
 fn a_node_that_may_still_run_is_not_tainted() {
     let cases: [(&str, Change); 7] = [
-        ("replicating: the last heartbeat of node-3 was 59 s ago", |cluster| {
+        ("node: the last heartbeat of node-3 was 59 s ago", |cluster| {
             cluster.snapshot.heartbeats[0].renewed = ago(59);
         }),
-        ("replicating: the last heartbeat of node-3 was 0 s ago", |cluster| {
+        ("node: the last heartbeat of node-3 was 0 s ago", |cluster| {
             cluster.snapshot.heartbeats[0].renewed = ago(-30);
         }),
-        ("replicating: the last heartbeat of node-3 is unknown (it has no lease)", |cluster| {
+        ("node: the last heartbeat of node-3 is unknown (it has no lease)", |cluster| {
             cluster.snapshot.heartbeats.clear();
         }),
-        ("replicating: the last heartbeat of node-3 is unknown (forbidden)", |cluster| {
+        ("node: the last heartbeat of node-3 is unknown (forbidden)", |cluster| {
             cluster.gap(Resource::Heartbeats, "forbidden");
         }),
-        ("replicating: the kubelet of node-3 reports that it is not ready (KubeletNotReady)", |cluster| {
+        ("node: the kubelet of node-3 reports that it is not ready (KubeletNotReady)", |cluster| {
             cluster.node(2).conditions = vec![condition("Ready", "False", "KubeletNotReady", "")];
         }),
         ("notRead: the pods on node-3 are unknown (forbidden)", |cluster| {
@@ -166,7 +167,7 @@ fn the_limits_of_an_eviction_or_a_cordon_do_not_matter() {
 fn a_volume_that_is_pinned_to_a_dead_node_is_not_migrated() {
     let kept = cluster(|cluster| cluster.node_down(2));
     let refused = plan_migration(&kept, "db-2", &Migrate::default()).unwrap_err();
-    let source = refused.objections.iter().find(|one| one.rule.code() == "source").expect("the node");
+    let source = refused.objections.iter().find(|one| one.rule.code() == "node").expect("the node");
     assert_eq!(source.measured, "node/node-3 is NotReady, and pv-2 is pinned to it");
     assert!(
         source.hint.as_deref().is_some_and(|description| description.starts_with("bring node-3 back")),
@@ -210,7 +211,7 @@ fn the_notes_warn_of_a_second_primary_and_of_volumes_that_cannot_be_detached() {
     assert!(loose.contains("pv-2 cannot be detached from node-3"), "{loose}");
     let both = notes(|cluster| cluster.not_ready(1));
     assert!(both.contains("db-1 is not ready: this plan waits only for the migrated member"), "{both}");
-    let waits = plan(&cluster_with_node_off(|cluster| cluster.not_ready(1))).steps[1].ensures.clone();
+    let waits = plan(&cluster_with_node_off(|cluster| cluster.not_ready(1))).step(1).unwrap().ensures.clone();
     assert!(!waits.iter().any(|check| matches!(check, Check::Ready { .. })), "{waits:?}");
 }
 
@@ -233,7 +234,7 @@ fn a_plan_for_a_node_that_already_has_the_taint_only_waits() {
 fn a_node_that_sends_a_heartbeat_again_is_not_tainted() {
     let plan = plan(&cluster_with_node_off(|_| ()));
     let verdict_after = |change: fn(&mut TestCluster)| {
-        judge(&plan.steps[0].requires[1..], &plan, &cluster_with_node_off(change).snapshot)
+        judge(&plan.step(0).unwrap().requires[1..], &plan, &cluster_with_node_off(change).snapshot)
     };
     assert_eq!(verdict_after(|_| ()), Verdict::Holds);
     let later = verdict_after(|cluster| cluster.snapshot.taken_at += jiff::SignedDuration::from_secs(600));
@@ -261,9 +262,9 @@ fn undo_removes_the_taint_and_does_not_move_the_member() {
     let run = Run { plan, entries: (0..2).map(done).collect() };
     assert_eq!(run.irreversible_reason(), None);
     let undo_plan = undo(&run, RunId("20261121-093016-001".to_owned()), now);
-    let description: Vec<String> = undo_plan.steps.iter().map(|step| step.effect.to_string()).collect();
+    let description: Vec<String> = undo_plan.steps().map(|step| step.effect.to_string()).collect();
     assert_eq!(description, ["remove the out-of-service taint from node/node-3"]);
-    let is_off = |snapshot: &TestCluster| judge(&undo_plan.steps[0].requires, &undo_plan, &snapshot.snapshot);
+    let is_off = |snapshot: &TestCluster| judge(&undo_plan.step(0).unwrap().requires, &undo_plan, &snapshot.snapshot);
     assert_eq!(is_off(&cluster), Verdict::Holds, "whatever the state of the node");
 }
 
@@ -283,10 +284,10 @@ fn cleanup_removes_the_taint_once_the_node_has_been_ready_for_a_while() {
     let plan = finish_after(60, |_| ()).unwrap_or_else(|refusal| panic!("{:?}", objection_messages(&refusal)));
     assert_eq!(stages(&plan), ["remove"]);
     assert!(
-        matches!(&plan.steps[0].effect, Effect::OutOfService { tainted: false, node, .. } if node.name == "node-3")
+        matches!(&plan.step(0).unwrap().effect, Effect::OutOfService { tainted: false, node, .. } if node.name == "node-3")
     );
-    assert!(matches!(plan.steps[0].requires[0], Check::NodeStable { .. }));
-    assert!(matches!(plan.steps[0].undo, Undo::NotNeeded { .. }));
+    assert!(matches!(plan.step(0).unwrap().requires[0], Check::NodeStable { .. }));
+    assert!(matches!(plan.step(0).unwrap().undo, Undo::NotNeeded { .. }));
     let messages = |seconds, change| objection_messages(&finish_after(seconds, change).unwrap_err());
     assert_eq!(messages(12, |_| ()), ["node: node/node-3 has been ready for 12 s"]);
     assert_eq!(messages(60, |cluster| cluster.node_down(2)), ["node: node/node-3 is NotReady"]);

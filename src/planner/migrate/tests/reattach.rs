@@ -86,8 +86,8 @@ fn a_member_whose_volumes_are_reattached_is_only_evicted() {
     let plan = plan_migration(&network(|_| ()), "db-2", &Migrate::default()).unwrap();
     assert_eq!(stages(&plan), ["cordon", "evict", "wait"]);
     assert_eq!(plan.goal.to_string(), "migrate db-2 off node-3");
-    assert_eq!(plan.steps[2].effect.to_string(), "wait for db-2 to be ready on another node with data-db-2");
-    let until: Vec<String> = plan.steps[2].ensures.iter().map(ToString::to_string).collect();
+    assert_eq!(plan.step(2).unwrap().effect.to_string(), "wait for db-2 to be ready on another node with data-db-2");
+    let until: Vec<String> = plan.step(2).unwrap().ensures.iter().map(ToString::to_string).collect();
     assert_eq!(
         until[..3],
         [
@@ -96,8 +96,8 @@ fn a_member_whose_volumes_are_reattached_is_only_evicted() {
             "3 pods are ready"
         ]
     );
-    let pause = plan.write_pause.unwrap();
-    assert_eq!((pause.first, pause.last), (1, 2), "the member is down for these");
+    let pause = plan.downtime().unwrap();
+    assert_eq!((*pause.start(), *pause.end()), (1, 2), "the member is down for these");
     assert!(
         plan.notes[0].contains("pvc/data-db-2 is reattached: disk.example.com detaches pv/pv-2 from node-3"),
         "{:?}",
@@ -105,19 +105,21 @@ fn a_member_whose_volumes_are_reattached_is_only_evicted() {
     );
     assert!(plan.notes[1].contains("node-1, node-2 and node-4 could run db-2"), "{:?}", plan.notes);
     let permitted: Vec<String> =
-        plan.steps.iter().flat_map(|step| step.effect.permissions()).map(|one| one.to_string()).collect();
+        plan.steps().flat_map(|step| step.effect.permissions()).map(|one| one.to_string()).collect();
     assert_eq!(permitted, ["get nodes", "patch nodes", "create pods/eviction"], "no permission for volumes");
 }
 
 #[test]
 fn only_the_wait_for_volumes_reads_attachments() {
     let plan = plan_migration(&network(|_| ()), "db-2", &Migrate::default()).unwrap();
-    let reads = |at: usize| RequiredReads::of(&plan.steps[at].requires).and(RequiredReads::of(&plan.steps[at].ensures));
+    let reads = |at: usize| {
+        RequiredReads::of(&plan.step(at).unwrap().requires).and(RequiredReads::of(&plan.step(at).unwrap().ensures))
+    };
     assert_eq!([0, 1, 2].map(|at| reads(at).attachments), [false, true, true]);
     assert_eq!([0, 1, 2].map(|at| reads(at).everything), [false, true, false]);
     let mounted = network(|cluster| cluster.snapshot.attachments.clear());
     let plan = plan_migration(&mounted, "db-2", &Migrate::default()).unwrap();
-    let followed = &plan.steps[2].ensures[0];
+    let followed = &plan.step(2).unwrap().ensures[0];
     assert_eq!(followed.to_string(), "db-2 is ready on a node other than node-3", "nothing was attached");
     assert!(!followed.required_reads().attachments);
     assert!(
@@ -150,7 +152,7 @@ fn each_reason_to_refuse_is_named() {
             cluster.claim(2).meta.deleting = ago(1);
         }),
         ("volume: pv/pv-2 is Failed", |cluster| cluster.volume(2).phase = "Failed".to_owned()),
-        ("volume: pv/pv-2 is a hostPath directory", |cluster| cluster.volume(2).source = "volume".to_owned()),
+        ("volume: pv/pv-2 is a hostPath directory", |cluster| cluster.volume(2).source = "hostPath".to_owned()),
         ("volume: volume cache is a hostPath directory", |cluster| {
             let volume = EphemeralVolume { name: "cache".to_owned(), kind: EphemeralKind::HostPath };
             cluster.set().template.ephemeral_volumes = vec![volume];
@@ -165,7 +167,7 @@ fn each_reason_to_refuse_is_named() {
         ("pdb: 2 PDBs cover the pods: db, second", |cluster| {
             cluster.snapshot.pdbs.push(mk_pdb("second", 1));
         }),
-        ("unsafe: ", |cluster| cluster.snapshot.pdbs[0].disruptions_allowed = 0),
+        ("pdb: db-2", |cluster| cluster.snapshot.pdbs[0].disruptions_allowed = 0),
         ("claim: pvc/data-db-2 is also used by report-0", |cluster| {
             let mut other = mk_pod("report", 0, "node-3");
             other.claims = vec![("data".to_owned(), "data-db-2".into())];
@@ -285,7 +287,7 @@ fn the_scheduler_must_have_no_other_choice_than_the_given_node() {
     let only = |cluster: &mut TestCluster| (0..2).for_each(|at| cluster.node(at).unschedulable = true);
     let plan = plan_migration(&network(only), "db-2", &to("node-4")).unwrap();
     assert_eq!(plan.goal.to_string(), "migrate db-2 node-3 -> node-4");
-    assert_eq!(plan.steps[2].effect.to_string(), "wait for db-2 to be ready on node-4 with data-db-2");
+    assert_eq!(plan.step(2).unwrap().effect.to_string(), "wait for db-2 to be ready on node-4 with data-db-2");
     assert_eq!(
         refusal_reasons(&network(only), &to("node-1")).join("; "),
         "target: node-1: cordoned; otherNode: node-4 could also run db-2"
@@ -327,10 +329,10 @@ fn a_strategy_that_a_volume_does_not_support_is_refused() {
 #[test]
 fn a_pinned_volume_is_copied_and_the_other_one_is_reattached() {
     let plan = plan_migration(&mixed(|_| ()), "db-2", &Migrate::default()).unwrap();
-    let Effect::Relocate { relocation, .. } = &plan.steps[0].effect else { panic!("{plan:?}") };
+    let Effect::Relocate { relocation, .. } = &plan.step(0).unwrap().effect else { panic!("{plan:?}") };
     assert_eq!(relocation.claims.iter().map(|one| one.claim.name.as_str()).collect::<Vec<_>>(), ["data-db-2"]);
     assert_eq!(relocation.claims[0].bytes, 20 * GIB);
-    let wait = plan.steps.iter().nth_back(1).expect("a wait");
+    let wait = plan.steps().nth_back(1).expect("a wait");
     let Check::Reattached { to, volumes, .. } = &wait.ensures[0] else { panic!("{:?}", wait.ensures) };
     assert_eq!((to.as_ref().map(NodeName::as_str), volumes[0].name.as_str()), (Some("node-4"), "pv-2"));
     assert!(matches!(wait.ensures[1], Check::RunsOn { .. }));
@@ -362,7 +364,7 @@ fn undo_only_uncordons_the_node() {
     let run = Run { plan, entries: (0..3).map(done).collect() };
     assert_eq!((run.progress(2), run.irreversible_reason()), (Progress::Done, None));
     let back = undo(&run, RunId("20261121-093016-001".to_owned()), now);
-    let description: Vec<String> = back.steps.iter().map(|step| step.effect.to_string()).collect();
+    let description: Vec<String> = back.steps().map(|step| step.effect.to_string()).collect();
     assert_eq!(description, ["uncordon node/node-3"], "the member stays where it is");
     let cordoned =
         plan_migration(&network(|cluster| cluster.node(2).unschedulable = true), "db-2", &Migrate::default()).unwrap();

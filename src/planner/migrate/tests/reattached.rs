@@ -8,7 +8,7 @@ use crate::planner::{Migrate, judge};
 
 /// The check that a plan for db-2 waits for.
 fn check(plan: &Plan) -> Check {
-    plan.steps[2].ensures[0].clone()
+    plan.step(2).unwrap().ensures[0].clone()
 }
 
 fn verdict_after(change: impl FnOnce(&mut TestCluster)) -> Verdict {

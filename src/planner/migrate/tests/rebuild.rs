@@ -4,7 +4,7 @@ use super::reattach::{network, objection_messages};
 use super::{cluster, situation, stages};
 use crate::analyze::tests::build::{Change, TestCluster, ago, mk_service};
 use crate::engine;
-use crate::model::{Allow, Heartbeat, Known, PodName, Role, Verdict};
+use crate::model::{Allow, Heartbeat, Known, PodName, Role, Rule, Verdict};
 use crate::plan::{Check, Effect, Goal, JournalEntry, JournalEvent, Plan, Run, RunId};
 use crate::planner::migrate::{Migrate, Strategy, migrate};
 use crate::planner::{Refusal, Situation, judge, undo};
@@ -32,13 +32,13 @@ fn a_replica_starts_empty_on_another_node() {
     let all = ["Protect", "Prepare", "Cordon", "BlockNode", "evict", "Reserve", "Swap", "UnblockNode", "Finalize"];
     assert_eq!(stages(&plan), all);
     assert_eq!(plan.goal.to_string(), "rebuild db-2 node-3 -> node-4");
-    let pause = plan.write_pause.expect("a pause");
-    assert_eq!((all[pause.first], all[pause.last]), ("evict", "Swap"), "it is down for these");
-    assert!(!plan.steps.iter().any(|step| step.undo.is_final()), "every step can be undone");
-    let until: Vec<String> = plan.steps[6].ensures.iter().map(ToString::to_string).collect();
+    let pause = plan.downtime().unwrap();
+    assert_eq!((all[*pause.start()], all[*pause.end()]), ("evict", "Swap"), "it is down for these");
+    assert!(!plan.steps().any(|step| step.undo.is_final()), "every step can be undone");
+    let until: Vec<String> = plan.step(6).unwrap().ensures.iter().map(ToString::to_string).collect();
     assert_eq!(until, ["db-2 is ready on node-4", "db-2 replicates from its master"]);
-    assert_eq!(plan.steps[1].effect.to_string(), "create an empty volume and a placeholder pod on node-4");
-    let Effect::Relocate { relocation, .. } = &plan.steps[0].effect else { panic!("{plan:?}") };
+    assert_eq!(plan.step(1).unwrap().effect.to_string(), "create an empty volume and a placeholder pod on node-4");
+    let Effect::Relocate { relocation, .. } = &plan.step(0).unwrap().effect else { panic!("{plan:?}") };
     assert!(relocation.empty && serde_json::to_string(relocation.as_ref()).is_ok_and(|json| json.contains("empty")));
 }
 
@@ -73,7 +73,7 @@ fn a_member_that_may_have_unreplicated_data_is_not_rebuilt() {
             let selector = [("statefulset.kubernetes.io/pod-name", "db-2")];
             cluster.snapshot.services.push(mk_service("db-primary", &selector));
         }),
-        ("replicating: the last heartbeat of node-3 was 59 s ago", |cluster| {
+        ("node: the last heartbeat of node-3 was 59 s ago", |cluster| {
             cluster.node_down(2);
             cluster.snapshot.heartbeats = vec![Heartbeat { node: "node-3".into(), renewed: ago(59) }];
         }),
@@ -101,22 +101,22 @@ fn undo_returns_to_the_old_volume_as_long_as_it_exists() {
     let mut cluster = cluster(|_| ());
     let (plan, now) = (plan_migration(&cluster), cluster.snapshot.taken_at);
     let done = |step| JournalEntry { at: now, author: String::new(), event: JournalEvent::Done { step } };
-    let run = Run { entries: (0..plan.steps.len()).map(done).collect(), plan };
+    let run = Run { entries: (0..plan.step_count()).map(done).collect(), plan };
     assert_eq!(run.irreversible_reason(), None);
     let back = undo(&run, RunId("20261121-093016-001".to_owned()), now);
     assert_eq!(stages(&back), ["SwapBack", "UnblockNode", "AllowReturn", "Discard", "Unprotect"]);
-    let description = back.steps[0].effect.to_string();
+    let description = back.step(0).unwrap().effect.to_string();
     assert_eq!(description, "evict db-2, and bind data-db-2 to its old volume again");
-    let needs: Vec<String> = back.steps[0].requires.iter().map(ToString::to_string).collect();
+    let needs: Vec<String> = back.step(0).unwrap().requires.iter().map(ToString::to_string).collect();
     assert_eq!(
         needs[..3],
         ["pv/pv-2 still exists", "a member other than db-2 is the primary", "db-2 replicates from its master"]
     );
-    let kept = |cluster: &TestCluster| judge(&back.steps[0].requires[..1], &back, &cluster.snapshot);
+    let kept = |cluster: &TestCluster| judge(&back.step(0).unwrap().requires[..1], &back, &cluster.snapshot);
     assert_eq!(kept(&cluster), Verdict::Holds);
-    let Check::WhileOnNode { node, .. } = &back.steps[0].requires[2] else { panic!("{needs:?}") };
-    let replicating = |cluster: &TestCluster| judge(&back.steps[0].requires[2..3], &back, &cluster.snapshot);
-    let sources = |cluster: &TestCluster| judge(&back.steps[0].requires[3..], &back, &cluster.snapshot);
+    let Check::WhileOnNode { node, .. } = &back.step(0).unwrap().requires[2] else { panic!("{needs:?}") };
+    let replicating = |cluster: &TestCluster| judge(&back.step(0).unwrap().requires[2..3], &back, &cluster.snapshot);
+    let sources = |cluster: &TestCluster| judge(&back.step(0).unwrap().requires[3..], &back, &cluster.snapshot);
     assert_eq!(sources(&cluster), Verdict::Holds);
     cluster.snapshot.claims[0].meta.uid = "new".into();
     assert_ne!(sources(&cluster), Verdict::Holds, "an empty master would overwrite the old volume");
@@ -129,7 +129,7 @@ fn undo_returns_to_the_old_volume_as_long_as_it_exists() {
     assert_eq!(kept(&cluster), Verdict::broken("pv/pv-2 was deleted, with its data"));
     let begun = Run { entries: vec![JournalEntry { event: JournalEvent::Began { step: 6 }, ..done(6) }], ..run };
     let back = undo(&begun, RunId("20261121-093016-001".to_owned()), now);
-    assert_eq!(back.steps[0].requires.len(), 2, "a member that never resynced does not have to replicate");
+    assert_eq!(back.step(0).unwrap().requires.len(), 2, "a member that never resynced does not have to replicate");
 }
 
 #[test]
@@ -145,9 +145,9 @@ fn a_member_on_a_dead_node_is_rebuilt_without_eviction() {
     };
     let plan = plan_migration(&cluster_with_node_off(|_| ()));
     assert_eq!(stages(&plan), ["Protect", "Prepare", "taint", "Reserve", "Swap", "Finalize"], "no eviction");
-    assert_eq!((plan.confirmations.len(), plan.confirmations[0].word.as_str(), plan.write_pause), (1, "node-3", None));
-    assert!(matches!(plan.steps[2].requires[1], Check::NodeUnreachable { .. }));
-    assert!(matches!(plan.steps[3].requires[0], Check::PodGone { .. }));
+    assert_eq!((plan.confirmations.len(), plan.confirmations[0].word.as_str(), plan.downtime()), (1, "node-3", None));
+    assert!(matches!(plan.step(2).unwrap().requires[1], Check::NodeUnreachable { .. }));
+    assert!(matches!(plan.step(3).unwrap().requires[0], Check::PodGone { .. }));
     let refused = plan_with_engine(
         &cluster_with_node_off(|_| ()),
         "redis",
@@ -167,7 +167,7 @@ fn a_member_on_a_dead_node_is_rebuilt_without_eviction() {
 #[test]
 fn a_member_does_not_return_to_a_volume_on_a_dead_node() {
     let plan = plan_migration(&cluster(|_| ()));
-    let Effect::Relocate { relocation, .. } = &plan.steps[0].effect else { panic!("{plan:?}") };
+    let Effect::Relocate { relocation, .. } = &plan.step(0).unwrap().effect else { panic!("{plan:?}") };
     let checks = [Check::VolumeReachable { volume: relocation.claims[0].volume.clone() }];
     let holds = |change: Change| judge(&checks, &plan, &cluster(change).snapshot) == Verdict::Holds;
     assert!(holds(|_| ()) && !holds(|cluster| cluster.node_down(2)));
@@ -178,7 +178,7 @@ fn the_old_volume_of_a_member_that_was_down_may_be_a_primary() {
     let needs_override = |cluster: TestCluster| {
         let (plan, at) = (plan_migration(&cluster), cluster.snapshot.taken_at);
         let done = |step| JournalEntry { at, author: String::new(), event: JournalEvent::Done { step } };
-        Run { entries: (0..plan.steps.len()).map(done).collect(), plan }.rebuilt_with_unknown_role().is_some()
+        Run { entries: (0..plan.step_count()).map(done).collect(), plan }.undo_violates(Rule::OldRole)
     };
     assert!(!needs_override(cluster(|_| ())));
     assert!(needs_override(cluster(|cluster| {

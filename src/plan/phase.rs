@@ -1,0 +1,212 @@
+//! Steps that share their rules. The planner writes down what it knows about them, so that the executor, `resume` and `undo` need
+//! not know what a plan is for.
+
+use std::ops::{Range, RangeInclusive};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Check, Plan, Step, Timeout, Undo};
+use crate::model::{PodName, Rule};
+
+/// Consecutive steps of a plan.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Phase {
+    pub steps: Vec<Step>,
+    /// The results of earlier phases on which the steps rely. They hold while one step follows the other, so they are checked after a
+    /// `resume`, a long wait or a suspend.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub holds: Vec<Check>,
+    /// Checked only once a person has had the time to change the database: they wait for every member, and one that fails must not
+    /// prolong an outage.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub holds_after_absence: Vec<Check>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub outage: Option<Outage>,
+    /// Whether the steps are checked in advance, journaled together, and sent without checks in between. Adjacent phases form one batch.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_batch: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    pub on_failure: OnFailure,
+    #[serde(skip_serializing_if = "is_default")]
+    pub on_interruption: OnInterruption,
+    /// Whether the steps may only be sent by the process that made the plan, and not after a suspend: nothing keeps what it has measured true.
+    #[serde(skip_serializing_if = "is_default")]
+    pub must_be_watched: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    pub undo: UndoRules,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// What clients notice during a phase.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Outage {
+    /// Nothing accepts writes, or a migrated member is down.
+    Down,
+    /// Commits wait for synchronous replicas.
+    CommitsWait,
+}
+
+/// What becomes of a run when a step of a phase fails.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum OnFailure {
+    /// It stays unfinished until a person resumes or undoes it.
+    #[default]
+    Stop,
+    /// It is undone at once, unless it is past its point of no return.
+    RollBack,
+    /// It is ended, if it has left nothing to revert: it must not block the repair. Such a run only goes forward, so it cannot be undone
+    /// once it has finished.
+    Close,
+    /// The goal is achieved. If the first of these steps waits in vain for a node, that is no failure.
+    StayPending,
+}
+
+/// What becomes of a run that stops for any reason, until the last step of the phases with this rule has begun.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum OnInterruption {
+    /// It can be resumed.
+    #[default]
+    Resume,
+    /// It is undone at once. If its process has died, it can also be resumed.
+    RollBack,
+    /// It is undone, and must not be resumed: the data loss that was confirmed may have grown.
+    Expire,
+}
+
+/// What an undo must observe once a phase has started, beyond reversing its steps.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct UndoRules {
+    /// The preconditions of every step of the undo.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub requires: Vec<Check>,
+    /// The further preconditions of its first step if the run has finished: the earlier state must still be possible.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub requires_if_finished: Vec<Check>,
+    /// The primary that the undo makes writable again.
+    #[serde(skip_serializing_if = "is_default")]
+    pub restores: Option<PodName>,
+    /// The objections to the undo, each with its reason.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub risks: Vec<(Rule, String)>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
+    /// Whether the phase is reversed first. That decides whether it is too late, and a batch starts later steps together with it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_first: bool,
+    /// A member whose commands are reversed last, because it may be down.
+    #[serde(skip_serializing_if = "is_default")]
+    pub defers: Option<PodName>,
+    /// If a step that cannot be undone also keeps all earlier ones in effect: the note that says so.
+    #[serde(skip_serializing_if = "is_default")]
+    pub barrier: Option<String>,
+    /// A step for the end of the undo.
+    #[serde(skip_serializing_if = "is_default")]
+    pub finally: Option<Box<Step>>,
+}
+
+impl Phase {
+    /// Creates a phase without rules.
+    pub fn of(steps: impl IntoIterator<Item = Step>) -> Self {
+        Self::default().with(steps)
+    }
+
+    /// Creates a phase with the same rules and other steps.
+    pub fn with(&self, steps: impl IntoIterator<Item = Step>) -> Self {
+        Self { steps: steps.into_iter().collect(), ..self.clone() }
+    }
+
+    /// Adds checks to [`Self::holds`].
+    pub fn holding(mut self, checks: impl IntoIterator<Item = Check>) -> Self {
+        self.holds.extend(checks);
+        self
+    }
+}
+
+/// Steps are numbered through all phases, from 0.
+impl Plan {
+    /// Sets the phases. Those without steps are left out.
+    pub fn with_phases(self, phases: impl IntoIterator<Item = Phase>) -> Self {
+        Self { phases: phases.into_iter().filter(|phase| !phase.steps.is_empty()).collect(), ..self }
+    }
+
+    /// Applies `--step-timeout`.
+    pub fn with_step_timeout(mut self, timeout: Option<Timeout>) -> Self {
+        for step in self.steps_mut() {
+            step.timeout = timeout.unwrap_or(step.timeout);
+        }
+        self
+    }
+
+    pub fn steps(&self) -> impl DoubleEndedIterator<Item = &Step> + Clone {
+        self.phases.iter().flat_map(|phase| &phase.steps)
+    }
+
+    pub fn steps_mut(&mut self) -> impl DoubleEndedIterator<Item = &mut Step> {
+        self.phases.iter_mut().flat_map(|phase| &mut phase.steps)
+    }
+
+    pub fn step(&self, index: usize) -> Option<&Step> {
+        self.steps().nth(index)
+    }
+
+    pub fn step_count(&self) -> usize {
+        self.phases.iter().map(|phase| phase.steps.len()).sum()
+    }
+
+    /// Each phase with the numbers of its steps.
+    pub fn numbered_phases(&self) -> impl Iterator<Item = (Range<usize>, &Phase)> {
+        self.phases.iter().scan(0, |next, phase| {
+            let first = std::mem::replace(next, *next + phase.steps.len());
+            Some((first..*next, phase))
+        })
+    }
+
+    pub fn phase_of(&self, index: usize) -> Option<&Phase> {
+        self.numbered_phases().find_map(|(steps, phase)| steps.contains(&index).then_some(phase))
+    }
+
+    /// The steps from the first to the last phase of a kind; `None` if there is none.
+    pub fn span(&self, is_of_kind: impl Fn(&Phase) -> bool) -> Option<RangeInclusive<usize>> {
+        let mut steps = self.numbered_phases().filter(|(_, phase)| is_of_kind(phase)).flat_map(|(steps, _)| steps);
+        let first = steps.next()?;
+        Some(first..=steps.last().unwrap_or(first))
+    }
+
+    /// The steps during which nothing accepts writes, or a migrated member is down.
+    pub fn downtime(&self) -> Option<RangeInclusive<usize>> {
+        self.span(|phase| phase.outage == Some(Outage::Down))
+    }
+
+    /// The downtime, and the further steps until commits succeed.
+    pub fn outage(&self) -> Option<RangeInclusive<usize>> {
+        self.span(|phase| phase.outage.is_some())
+    }
+
+    /// The first step that may wait for a node that is down.
+    pub fn first_pending_step(&self) -> Option<usize> {
+        self.span(|phase| phase.on_failure == OnFailure::StayPending).map(|steps| *steps.start())
+    }
+
+    /// The step after which nothing can be undone.
+    pub fn point_of_no_return(&self) -> Option<usize> {
+        self.steps().position(|step| matches!(step.undo, Undo::PointOfNoReturn { .. }))
+    }
+
+    /// What a step relies on in addition to its `requires`: the checks of its phase, and between the start of the downtime and the point
+    /// of no return the results of the steps since then, such as a fence.
+    pub fn invariants(&self, index: usize) -> Vec<Check> {
+        let is_reversible = self.point_of_no_return().is_none_or(|step| index <= step);
+        let downtime = self.downtime().filter(|steps| is_reversible && steps.contains(&index));
+        let earlier = self.steps().take(index).skip(downtime.map_or(index, |steps| *steps.start()));
+        let of_phase = self.phase_of(index).into_iter().flat_map(|phase| &phase.holds);
+        earlier.flat_map(|step| &step.ensures).chain(of_phase).cloned().collect()
+    }
+}
