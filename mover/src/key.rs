@@ -8,8 +8,6 @@ use ring::rand::SystemRandom;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use super::hex;
-
 /// DER prefix of the 32 bytes of an Ed25519 key in a `SubjectPublicKeyInfo` (RFC 8410).
 const SPKI_HEAD: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
 
@@ -72,14 +70,14 @@ impl PublicKey {
 
 impl Serialize for PublicKey {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&hex::encode(&self.0))
+        serializer.serialize_str(&hex::encode(self.0))
     }
 }
 
 impl<'de> Deserialize<'de> for PublicKey {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        let bytes = hex::decode(&text).and_then(|bytes| bytes.try_into().ok());
+        let bytes = hex::decode(text).ok().and_then(|bytes| bytes.try_into().ok());
         bytes.map(Self).ok_or_else(|| de::Error::custom("a public key must have 64 hexadecimal digits"))
     }
 }
@@ -93,7 +91,7 @@ impl Serialize for PrivateKey {
 impl<'de> Deserialize<'de> for PrivateKey {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         // The error must not contain the key: it may end up in a log.
-        let key = hex::decode(&String::deserialize(deserializer)?).map(Self);
+        let key = hex::decode(String::deserialize(deserializer)?).ok().map(Self);
         key.filter(|key| key.public().is_some())
             .ok_or_else(|| de::Error::custom("the private key is not an Ed25519 key as PKCS #8"))
     }

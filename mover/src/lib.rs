@@ -17,7 +17,6 @@
 )]
 
 pub mod event;
-pub mod hex;
 pub mod key;
 pub mod program;
 pub mod request;

@@ -15,7 +15,7 @@ use crate::commands::completion::{PROGRAM, VARIABLE};
 use crate::commands::namespace_args::NamespaceArgs;
 use crate::commands::{Command, Context};
 use crate::failure::{Failure, FailureKind};
-use crate::ui::{ColourChoice, Settings, Ui, Verbosity};
+use crate::ui::{ColourChoice, Settings, Ui, Verbosity, start_debug_log};
 use crate::view::CommandFlags;
 
 /// The program that kubectl runs to complete the words of this plugin.
@@ -44,7 +44,7 @@ pub struct Cli {
     /// Print only the plan, the result, warnings and errors
     #[arg(long, global = true, conflicts_with = "verbose")]
     quiet: bool,
-    /// Also print the number and size of the API requests
+    /// Log each API request, command in a container and step on stderr
     #[arg(long, short, global = true)]
     verbose: bool,
     // Last, because its help heading also applies to the flags that follow it.
@@ -87,7 +87,9 @@ pub fn main(args: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(FailureKind::Usage.exit_code()));
         }
     };
-    let ui = Ui::of_process(Settings { colour: cli.color, verbosity: cli.verbosity() }).with_flags(cli.flags());
+    let settings = Settings { colour: cli.color, verbosity: cli.verbosity() };
+    start_debug_log(settings);
+    let ui = Ui::of_process(settings).with_flags(cli.flags());
     let Subcommand::Command(command) = cli.command else {
         return finish(ui.print(&help::options(&Cli::command()).to_string()).map(|_| ()).map_err(Failure::from), &ui);
     };

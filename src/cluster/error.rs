@@ -126,7 +126,7 @@ impl ClusterError {
     }
 
     /// Whether a `ResourceQuota` has refused the request.
-    pub(super) fn is_quota_exceeded(&self) -> bool {
+    pub(crate) fn is_quota_exceeded(&self) -> bool {
         matches!(self, Self::Server { message, .. } if message.contains("exceeded quota"))
     }
 

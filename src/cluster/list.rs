@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 use k8s_openapi::Resource;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::{Cluster, ClusterError, JSON, METADATA, PROTOBUF};
@@ -138,13 +140,13 @@ impl Cluster {
     pub(crate) async fn names<K: Resource>(&self, scope: &Scope) -> Result<Vec<String>, ClusterError> {
         let body = self.fetch_page::<K>(scope, Filter::default(), None, METADATA).await?;
         let (items, _) = json_items(&body).map_err(|why| self.unexpected_response(&action::<K>(), why))?;
-        let name = |item: &Value| Some(item.pointer("/metadata/name")?.as_str()?.to_owned());
+        let name = |item: &Value| ObjectMeta::deserialize(item.get("metadata")?).ok()?.name;
         Ok(items.iter().filter_map(name).collect())
     }
 }
 
 /// The path of a list. Cluster-scoped kinds ignore the namespace.
-fn path<K: Resource>(scope: &Scope) -> String {
+pub(super) fn path<K: Resource>(scope: &Scope) -> String {
     let root = if K::GROUP.is_empty() { format!("/api/{}", K::VERSION) } else { format!("/apis/{}", K::API_VERSION) };
     match scope {
         Scope::One(namespace) if is_namespaced::<K>() => {

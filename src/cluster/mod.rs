@@ -1,38 +1,19 @@
-//! Access to the cluster: connect, list, change, run commands in containers. Only this module uses the client library.
+//! The client of the API server: connect, list, change, run commands in containers. It knows no plan, and no other module uses the client
+//! library.
 #![expect(clippy::disallowed_types, reason = "this module wraps the client")]
 
-/// Returns from a stage unless this part of it is done.
-macro_rules! complete {
-    ($part:expr) => {
-        match $part.await? {
-            StageProgress::Done => {}
-            unfinished => return Ok(unfinished),
-        }
-    };
-}
-
-mod address;
+mod api;
 mod connect;
-mod endpoints;
 mod error;
 mod exec;
-mod helper;
 mod kubeconfig;
 mod list;
 mod logs;
-mod network_policies;
 mod pending;
-mod pod_template;
 mod proxy;
-mod recreate;
-mod relocate;
-mod resize;
-mod rollout;
 mod stopwatch;
-mod taints;
+mod stored;
 mod usage;
-mod volume_snapshots;
-mod write;
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -42,17 +23,18 @@ use http::{HeaderValue, Request, header};
 use http_body_util::BodyExt;
 use kube::Client;
 use kube::client::Body;
+use tokio::time::Instant;
 
-pub(crate) use address::Address;
+pub use api::RequestMode;
+pub(crate) use api::{Api, MANAGER};
 pub use connect::{ConnectArgs, Prompts, parse_duration};
 pub use error::ClusterError;
-pub(crate) use helper::HelperState;
+pub(crate) use exec::Command;
 pub use kubeconfig::KubeconfigEntry;
 pub(crate) use list::Filter;
 pub use list::Scope;
-pub(crate) use relocate::{CopyError, FinalCopy, RelocationContext, StageProgress, VolumeCopy};
 pub(crate) use stopwatch::Stopwatch;
-pub use write::RequestMode;
+pub(crate) use stored::{Pv, Pvc, Stored};
 
 use crate::wire;
 
@@ -172,6 +154,8 @@ impl Cluster {
     /// Sends one request within the timeout, and counts it.
     async fn send(&self, request: Request<Body>, action: &str) -> Result<Bytes, ClusterError> {
         let _pending = self.pending.register(format!("the server at {}", self.server));
+        // The query may have a continue token, so the log has only the path.
+        let (method, path, started) = (request.method().clone(), request.uri().path().to_owned(), Instant::now());
         let exchange = async {
             let response =
                 self.client.send(request).await.map_err(|error| ClusterError::from_client(&error, &self.server))?;
@@ -182,7 +166,10 @@ impl Cluster {
             })?;
             Ok((code, body.to_bytes()))
         };
-        let (code, body) = self.with_timeout(exchange).await?;
+        let response = self.with_timeout(exchange).await;
+        let status = response.as_ref().map_or("none", |(code, _)| code.as_str());
+        tracing::debug!(%status, ms = started.elapsed().as_millis(), "{method} {path}");
+        let (code, body) = response?;
         let before = self.traffic.get();
         self.traffic.set(Traffic { requests: before.requests + 1, bytes: before.bytes + body.len() as u64 });
         if code.is_success() {

@@ -11,6 +11,7 @@ use super::status::Size;
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, parse_duration};
 use crate::engine::SwitchoverPath;
+use crate::execute::effects::network_policies;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{Journals, StoredRuns};
 use crate::model::{NodeName, Objection, PodName, Rule, Snapshot, Workload, parse_ordinal};
@@ -323,7 +324,7 @@ impl PromoteCommand<'_> {
         let (port, to, from) = (helper.port?, &helper.input.pod, &helper.member);
         let labels = &snapshot.pods.iter().find(|pod| pod.meta.uid == to.uid)?.meta.labels;
         let namespace = &plan.workload.namespace;
-        match self.change.cluster.policies_blocking_helper_pod(namespace, &plan.id, labels, port).await {
+        match network_policies::blocking_helper_pod(self.change.cluster, namespace, &plan.id, labels, port).await {
             Ok(policies) if policies.is_empty() => None,
             Ok(policies) => Some(format!(
                 "NetworkPolicy {} does not allow the helper pod to connect to port {port} of {}: {from} cannot rejoin until it \

@@ -8,6 +8,7 @@ use super::namespace_args::parse_single_name;
 use super::plan_input::{find_workload, to_timeout};
 use super::restart::RollingArgs;
 use crate::cluster::{Cluster, parse_duration};
+use crate::execute::effects::resize::container_sizes;
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Workload, parse_quantity};
 use crate::phrase::alternatives;
@@ -138,7 +139,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         let snapshot = input.read(context, cluster, &criteria).await?;
         let situation = input.situation(&snapshot, &criteria)?;
         let container = situation.server_container().unwrap_or_default();
-        let (sizes, now) = (cluster.container_sizes(&set, &container).await?, (context.now)());
+        let (sizes, now) = (container_sizes(cluster, &set, &container).await?, (context.now)());
         let request = ContainerResize {
             container,
             to: to.clone(),

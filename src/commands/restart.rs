@@ -11,6 +11,7 @@ use super::status::Size;
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, ClusterError, parse_duration};
 use crate::collect::{Diagnostics, Keep, read_diagnostics};
+use crate::execute::effects::rollout;
 use crate::execute::{Interrupt, PROBE_TIMEOUT};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
@@ -222,7 +223,7 @@ pub(super) async fn resume(
 async fn read_revisions(cluster: &Cluster, sets: &[WorkloadRef]) -> Revisions {
     let mut found = Vec::new();
     for set in sets {
-        found.extend(cluster.revisions(set).await?.into_iter().map(|revision| (set.name.clone(), revision)));
+        found.extend(rollout::revisions(cluster, set).await?.into_iter().map(|revision| (set.name.clone(), revision)));
     }
     Ok(found)
 }

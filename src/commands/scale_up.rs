@@ -10,6 +10,7 @@ use super::status::Size;
 use crate::analyze::DEFAULT_MAX_LAG_BYTES;
 use crate::cluster::{Cluster, parse_duration};
 use crate::engine;
+use crate::execute::effects::pod_template;
 use crate::failure::{Failure, FailureKind};
 use crate::model::Pod;
 use crate::plan::WorkloadRef;
@@ -90,7 +91,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         }
         // Read after the snapshot: if the template changes in between, the revision in the plan is outdated and stops the run.
         let launch_settings = match &server {
-            Some(server) => cluster.launch_settings(&workload_ref, server.as_str()).await?,
+            Some(server) => pod_template::launch_settings(&cluster, &workload_ref, server.as_str()).await?,
             None => Vec::new(),
         };
         let (overrides, step_timeout) = (args.allow.overrides(), args.step_timeout.map(to_timeout));

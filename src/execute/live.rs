@@ -3,14 +3,17 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
+use k8s_openapi::api::core::v1 as core;
 use kubectl_stateful_mover::program::find_mover;
+use serde_json::json;
+use tokio::time::Instant;
 
+use super::effects::helper::{self, HelperState};
+use super::effects::migrate::{self, FinalCopy, Migration, VolumeCopy};
+use super::effects::{StageProgress, nodes, resize, rollout, routing, statefulset, volume_snapshots};
 use super::evictions::Eviction;
 use super::target::{ExecutionTarget, SendError, send_sequentially};
-use crate::cluster::{
-    Cluster, ClusterError, CopyError, FinalCopy, HelperState, RelocationContext, RequestMode, Scope, StageProgress,
-    VolumeCopy,
-};
+use crate::cluster::{Cluster, ClusterError, Command, RequestMode, Scope};
 use crate::collect::{self, Keep, Probing, ReadRequest};
 use crate::model::{
     AddressList, ContainerName, Known, Measure, Outcome, Pod, PodName, Probe, Resource, Script, Snapshot, fence_taint,
@@ -109,29 +112,33 @@ impl<'a> LiveCluster<'a> {
         let namespace = &workload.namespace;
         let cluster = self.cluster;
         match effect {
-            Effect::SetReplicas { from, to } => Ok(cluster.scale(workload, *from, *to, mode).await?),
-            Effect::DeleteClaim { claim } => Ok(cluster.delete_claim(namespace, claim, mode).await?),
+            Effect::SetReplicas { from, to } => Ok(statefulset::scale(cluster, workload, (*from, *to), mode).await?),
+            Effect::DeleteClaim { claim } => {
+                let claims = cluster.namespaced::<core::PersistentVolumeClaim>(namespace).with_mode(mode);
+                Ok(claims.delete(&claim.name, claim.uid.as_str()).await?)
+            }
             Effect::SetServiceSelector { service, key, from, to } => {
-                Ok(cluster.set_selector(namespace, service, key, (from, to), mode).await?)
+                Ok(routing::set_selector(cluster, namespace, service, key, (from, to), mode).await?)
             }
             Effect::ReplaceEndpoint { list, from, to, .. } => self.replace_endpoint(list, (from, to), mode).await,
             Effect::Label { pod, key, from, to } => self.label(pod, key, (from.as_deref(), to.as_deref()), mode).await,
-            Effect::Annotate { key, value } => Ok(cluster.annotate(workload, key, value, mode).await?),
-            Effect::HoldRollout { set, held } => Ok(cluster.hold_rollout(set, *held, mode).await?),
-            Effect::SetTemplate { set, from, to } => Ok(cluster.set_template(set, (from, to), mode).await?),
-            Effect::Cordon { node, cordoned } => Ok(cluster.cordon(node, *cordoned, mode).await?),
+            Effect::Annotate { key, value } => Ok(statefulset::annotate(cluster, workload, (key, value), mode).await?),
+            Effect::HoldRollout { set, held } => Ok(rollout::hold(cluster, set, *held, mode).await?),
+            Effect::SetTemplate { set, from, to } => Ok(rollout::set_template(cluster, set, (from, to), mode).await?),
+            Effect::Cordon { node, cordoned } => Ok(nodes::cordon(cluster, node, *cordoned, mode).await?),
             Effect::Fence { node, member, fenced } => self.fence(node, member, *fenced, mode).await,
             Effect::OutOfService { node, tainted, member } => {
-                Ok(cluster.set_out_of_service(node, *tainted, (namespace, member), mode).await?)
+                Ok(nodes::set_out_of_service(cluster, node, *tainted, (namespace, member), mode).await?)
             }
             Effect::DeletePod { pod, grace_seconds } => {
-                cluster.member_uid(self.plan, &pod.name).await?;
-                Ok(cluster.delete_pod(namespace, pod, *grace_seconds, mode).await?)
+                statefulset::member_uid(cluster, self.plan, &pod.name).await?;
+                let pods = cluster.namespaced::<core::Pod>(namespace).with_mode(mode);
+                Ok(pods.delete_with(&pod.name, pod.uid.as_str(), json!({"gracePeriodSeconds": grace_seconds})).await?)
             }
             Effect::DeleteVolume { .. } if mode == RequestMode::DryRun => Ok(()),
-            Effect::DeleteVolume { volume, orphaned } => Ok(cluster.delete_volume(volume, *orphaned).await?),
+            Effect::DeleteVolume { volume, orphaned } => Ok(migrate::delete_volume(cluster, volume, *orphaned).await?),
             Effect::Evict { pod } => self.evict(pod, mode).await,
-            Effect::Resize(effect) => require_done(Box::pin(cluster.resize(self.plan, effect, mode)).await?),
+            Effect::Resize(effect) => require_done(Box::pin(resize::advance(cluster, self.plan, effect, mode)).await?),
             // The server cannot validate commands without running them, nor helper pods before their member is down.
             Effect::Command { .. }
             | Effect::Poll { .. }
@@ -148,24 +155,21 @@ impl<'a> LiveCluster<'a> {
             }
             Effect::Wait { .. } => Ok(()),
             Effect::SnapshotClaims { claims } => {
-                require_done(cluster.snapshot_claims(namespace, &self.plan.id, claims).await?)
+                require_done(volume_snapshots::create(cluster, namespace, &self.plan.id, claims).await?)
             }
-            Effect::Relocate { stage, relocation } => self.run_relocation_stage(*stage, relocation).await,
+            Effect::Relocate { stage, relocation } => Box::pin(self.run_relocation_stage(*stage, relocation)).await,
             Effect::RunHelperPod(helper) => self.run_helper_pod(helper).await,
-            Effect::DeleteHelperPod { helper, member: _ } => {
-                self.cluster.delete_helper_pod(workload, helper).await.map_err(SendError::from)
-            }
+            Effect::DeleteHelperPod { helper, member: _ } => Ok(helper::delete(cluster, workload, helper).await?),
             Effect::Pipe { from, into, description: _ } => {
                 self.ensure_same_member(&into.pod).await?;
-                self.pipe(from, &PodName(into.pod.name.clone()), &into.container, &self.argv(&into.operation).await?)
-                    .await
+                self.pipe(from, &self.command(&into.pod.name, &into.container, &into.operation).await?).await
             }
             Effect::PipeToNewPod { from, member, container, description: _, operation } => {
-                cluster.member_uid(self.plan, member.as_str()).await?;
-                self.pipe(from, member, container, &self.argv(operation).await?).await
+                statefulset::member_uid(cluster, self.plan, member.as_str()).await?;
+                self.pipe(from, &self.command(member.as_str(), container, operation).await?).await
             }
             Effect::Coordinate { waiter, trigger, description: _ } => {
-                self.coordinate(waiter, trigger, &[]).await.map_err(|(_, why)| why)
+                Box::pin(self.coordinate(waiter, trigger, &[])).await.map_err(|(_, why)| why)
             }
             Effect::Command { pod, container, description: _, operation } => {
                 self.run(pod, container, operation).await.map(|_| ())
@@ -189,11 +193,11 @@ impl<'a> LiveCluster<'a> {
         }
         for set in snapshot.workloads.iter().filter(|set| set.ordinal_of(member.as_str()).is_some()) {
             for volume in snapshot.volumes_of(set, member).filter(|volume| volume.is_fenced() != fenced) {
-                self.cluster.set_fence_label(&ObjectRef::of(&volume.meta), fenced, mode).await?;
+                nodes::set_fence_label(self.cluster, &ObjectRef::of(&volume.meta), fenced, mode).await?;
             }
         }
         let taint = fence_taint(&self.plan.workload.namespace, member);
-        Ok(self.cluster.set_taint(node, (&taint, member.as_str()), fenced, mode).await?)
+        Ok(nodes::set_taint(self.cluster, node, (&taint, member.as_str()), fenced, mode).await?)
     }
 
     async fn label(
@@ -210,7 +214,7 @@ impl<'a> LiveCluster<'a> {
             None => (pod.clone(), from),
         };
         let namespace = &self.plan.workload.namespace;
-        self.cluster.set_label(namespace, &pod_ref, key, (from, to), mode).await.map_err(SendError::from)
+        routing::set_label(self.cluster, namespace, &pod_ref, key, (from, to), mode).await.map_err(SendError::from)
     }
 
     async fn replace_endpoint(
@@ -221,7 +225,7 @@ impl<'a> LiveCluster<'a> {
     ) -> Result<(), SendError> {
         let (current_from, to) = (self.current_endpoint(from).await.ok(), self.current_endpoint(to).await?);
         let from: Vec<&EndpointTarget> = std::iter::once(from).chain(&current_from).collect();
-        Ok(self.cluster.replace_endpoint(&self.plan.workload.namespace, list, (&from, &to), mode).await?)
+        Ok(routing::replace_endpoint(self.cluster, &self.plan.workload.namespace, list, (&from, &to), mode).await?)
     }
 
     /// A recreated pod has another address.
@@ -232,12 +236,15 @@ impl<'a> LiveCluster<'a> {
 
     async fn evict(&self, pod: &ObjectRef, mode: RequestMode) -> Result<(), SendError> {
         let pod = self.recreated_pod(pod).await?.map_or_else(|| pod.clone(), |new| ObjectRef::of(&new.meta));
-        let snapshot = Box::pin(self.observe(RequiredReads { pods: true, ..RequiredReads::default() })).await?;
-        if !self.cluster.evict(&self.plan.workload.namespace, &pod, mode).await? {
+        // Only a shutdown command needs the pods.
+        let pods = engine::by_name(&self.plan.engine).is_some_and(|engine| engine.shutdown_command().is_some());
+        let snapshot = Box::pin(self.observe(RequiredReads { pods, ..RequiredReads::default() })).await?;
+        if !self.cluster.evict(&self.plan.workload.namespace, &pod.name, pod.uid.as_str(), mode).await? {
             return Err(SendError::RetryLater("a PDB does not allow the eviction now".to_owned()));
         }
-        let evicted = collect::members(&snapshot).find(|(_, member)| member.meta.uid == pod.uid);
-        if let Some((set, _)) = evicted.filter(|_| mode == RequestMode::Apply) {
+        if mode == RequestMode::Apply
+            && let Some(set) = snapshot.workloads.iter().find(|set| set.ordinal_of(&pod.name).is_some())
+        {
             self.evictions.borrow_mut().push(Eviction::begin(pod, Duration::from_secs(set.grace_seconds().into())));
             self.shut_down_evicted(&snapshot).await;
         }
@@ -252,14 +259,22 @@ impl<'a> LiveCluster<'a> {
         for (set, pod) in collect::members(snapshot).filter(|(_, pod)| is_stopping(pod)) {
             let container = engine::container(engine, set, pod, self.plan.container.as_deref());
             if let Some((container, argv)) = container.zip(engine.shutdown_command()) {
-                self.cluster
-                    .exec(&pod.meta.namespace, &pod.name(), &command(&container, &argv), SHUTDOWN_TIMEOUT)
-                    .await;
+                let shutdown = Probe { id: "shutdown", container, argv };
+                self.cluster.exec(&pod.meta.namespace, &pod.name(), &shutdown, SHUTDOWN_TIMEOUT).await;
             }
         }
     }
 
-    /// Builds the command of an operation.
+    async fn command<'c>(
+        &'c self,
+        pod: &str,
+        container: &'c ContainerName,
+        operation: &'c Operation,
+    ) -> Result<Command<'c>, SendError> {
+        let (namespace, argv) = (&self.plan.workload.namespace, self.argv(operation).await?);
+        Ok(Command { namespace, pod: pod.into(), container, name: &operation.name, argv })
+    }
+
     async fn argv(&self, operation: &Operation) -> Result<Vec<String>, SendError> {
         if !engine::is_hook(operation) {
             return engine::argv(operation).map_err(SendError::Refused);
@@ -277,9 +292,9 @@ impl<'a> LiveCluster<'a> {
         container: &ContainerName,
         operation: &Operation,
     ) -> Result<String, SendError> {
-        let argv = &self.argv(operation).await?;
+        let command = self.command(&pod.name, container, operation).await?;
         self.ensure_same_member(pod).await?;
-        self.exec_mutating(&PodName(pod.name.clone()), container, argv, None).await
+        self.exec_mutating(&command, None).await
     }
 
     /// Runs one polling attempt. External programs report only an exit code, so any non-zero code means retry.
@@ -289,52 +304,42 @@ impl<'a> LiveCluster<'a> {
             let members = self.run(pod, container, &query).await?;
             operation = engine::with_member_id(&operation, &members).map_err(SendError::RetryLater)?;
         }
-        let argv = &self.argv(&operation).await?;
+        let command = self.command(&pod.name, container, &operation).await?;
         self.ensure_same_member(pod).await?;
-        match self.exec_mutating(&PodName(pod.name.clone()), container, argv, None).await {
-            Err(SendError::Refused(why)) if Script::of(argv).is_none() => Err(SendError::RetryLater(why)),
+        match self.exec_mutating(&command, None).await {
+            Err(SendError::Refused(why)) if Script::of(&command.argv).is_none() => Err(SendError::RetryLater(why)),
             sent => sent.map(|_| ()),
         }
     }
 
     /// Runs a command that changes something, with a line on its standard input, and returns its output.
-    async fn exec_mutating(
-        &self,
-        pod: &PodName,
-        container: &ContainerName,
-        argv: &[String],
-        line: Option<&str>,
-    ) -> Result<String, SendError> {
-        let namespace = &self.plan.workload.namespace;
-        command_output(
-            pod,
-            self.cluster.exec_change(namespace, pod, &command(container, argv), line, COMMAND_TIMEOUT).await,
-        )
+    async fn exec_mutating(&self, command: &Command<'_>, line: Option<&str>) -> Result<String, SendError> {
+        command_output(&command.pod, self.cluster.exec_change(command, line, COMMAND_TIMEOUT).await)
     }
 
     /// Pipes the output of one command into another one. It may be a secret, so it is only held in memory.
-    async fn pipe(
-        &self,
-        from: &Process,
-        pod: &PodName,
-        container: &ContainerName,
-        argv: &[String],
-    ) -> Result<(), SendError> {
+    async fn pipe(&self, from: &Process, into: &Command<'_>) -> Result<(), SendError> {
         let text = self.run(&from.pod, &from.container, &from.operation).await?;
-        self.exec_mutating(pod, container, argv, Some(&text)).await.map(|_| ())
+        self.exec_mutating(into, Some(&text)).await.map(|_| ())
     }
 
     /// Starts a helper pod, and writes its input file.
     async fn run_helper_pod(&self, helper: &HelperPod) -> Result<(), SendError> {
         let argv = self.argv(&helper.operation).await?;
-        match self.cluster.create_helper_pod(&self.plan.workload, &self.plan.id, helper, &argv).await {
+        match helper::create(self.cluster, &self.plan.workload, &self.plan.id, helper, &argv).await {
             Ok(HelperState::Starting(why)) => return Err(SendError::RetryLater(why)),
             Ok(HelperState::Succeeded) => return Ok(()),
             Ok(HelperState::Running) => {}
             Err(error) => return Err(error.into()),
         }
-        let save = Script::argv(SAVE_LINE, &[HELPER_INPUT]);
-        self.pipe(&helper.input, &PodName(helper.name.clone()), &helper.container, &save).await
+        let save = Command {
+            namespace: &self.plan.workload.namespace,
+            pod: PodName(helper.name.clone()),
+            container: &helper.container,
+            name: "save-input",
+            argv: Script::argv(SAVE_LINE, &[HELPER_INPUT]),
+        };
+        self.pipe(&helper.input, &save).await
     }
 
     /// Runs one stage of a migration.
@@ -344,14 +349,15 @@ impl<'a> LiveCluster<'a> {
             self.final_copy.take();
         }
         let final_copy = self.final_copy.borrow().clone();
-        let context = RelocationContext {
+        let migration = Migration {
+            cluster: self.cluster,
             workload: &self.plan.workload,
             run: self.plan.original_run(),
             plan: self.plan,
             relocation,
             final_copy: final_copy.as_ref(),
         };
-        require_done(Box::pin(self.cluster.relocate(context, stage)).await?)?;
+        require_done(Box::pin(migration.advance(stage)).await?)?;
         if !stage.is_interruptible() {
             return Ok(());
         }
@@ -362,17 +368,14 @@ impl<'a> LiveCluster<'a> {
         };
         let programs = [program(&relocation.source.architecture)?, program(&relocation.target.architecture)?];
         let report_progress = |activity, measure| *self.current_activity.borrow_mut() = Some((activity, measure));
-        let copy = VolumeCopy { cluster: self.cluster, context, programs, on_progress: &report_progress };
+        let copy = VolumeCopy { migration, programs, on_progress: &report_progress };
         let done = if stage == Stage::Copy {
             copy.copy_live().await
         } else {
             copy.copy_final().await.map(|made| *self.final_copy.borrow_mut() = Some(made))
         };
         *self.current_activity.borrow_mut() = None;
-        done.map_err(|error| match error {
-            CopyError::Refused(why) => SendError::Refused(why),
-            CopyError::Retryable(why) => SendError::OutcomeUnknown(why),
-        })
+        done
     }
 
     /// Starts `waiter` and `trigger`, and sends `preceding` once `waiter` is ready. `trigger` proceeds only if all those effects were
@@ -383,31 +386,21 @@ impl<'a> LiveCluster<'a> {
         trigger: &Process,
         preceding: &[&Effect],
     ) -> Result<(), (usize, SendError)> {
-        let namespace = &self.plan.workload.namespace;
         let with_index = |error| (preceding.len(), error);
         let (one, other) = tokio::join!(self.ensure_same_member(&waiter.pod), self.ensure_same_member(&trigger.pod));
         one.and(other).map_err(with_index)?;
-        let waiter_command = command(&waiter.container, &self.argv(&waiter.operation).await.map_err(with_index)?);
-        let trigger_command = command(&trigger.container, &self.argv(&trigger.operation).await.map_err(with_index)?);
+        let waiter = self.command(&waiter.pod.name, &waiter.container, &waiter.operation).await.map_err(with_index)?;
+        let trigger =
+            self.command(&trigger.pod.name, &trigger.container, &trigger.operation).await.map_err(with_index)?;
         let mut sent = Ok(());
         let before = async {
             sent = Box::pin(send_sequentially(self, preceding)).await;
             sent.is_ok()
         };
-        let name = |process: &Process| PodName(process.pod.name.clone());
-        let (waiter_pod, trigger_pod) = (name(waiter), name(trigger));
-        let (waiter_outcome, trigger_outcome) = self
-            .cluster
-            .exec_coordinated(
-                namespace,
-                (&waiter_pod, &waiter_command),
-                (&trigger_pod, &trigger_command),
-                before,
-                COMMAND_TIMEOUT,
-            )
-            .await;
+        let (waiter_outcome, trigger_outcome) =
+            self.cluster.exec_coordinated(&waiter, &trigger, before, COMMAND_TIMEOUT).await;
         sent?;
-        match (command_output(&waiter_pod, waiter_outcome), command_output(&trigger_pod, trigger_outcome)) {
+        match (command_output(&waiter.pod, waiter_outcome), command_output(&trigger.pod, trigger_outcome)) {
             (Ok(_), _) => Ok(()),
             (Err(SendError::Refused(why)), Err(SendError::Refused(trigger_error))) => {
                 Err(with_index(SendError::Refused(format!("{trigger_error}; {why}"))))
@@ -423,7 +416,7 @@ impl<'a> LiveCluster<'a> {
 
     /// Finds the pod that replaced the planned one, with the same volumes; `None` if the planned one still exists.
     async fn recreated_pod(&self, pod: &ObjectRef) -> Result<Option<Pod>, SendError> {
-        if self.cluster.member_uid(self.plan, &pod.name).await?.as_deref() == Some(pod.uid.as_str()) {
+        if statefulset::member_uid(self.cluster, self.plan, &pod.name).await?.as_deref() == Some(pod.uid.as_str()) {
             return Ok(None);
         }
         let reads = RequiredReads { pods: true, claims: true, ..RequiredReads::default() };
@@ -460,17 +453,28 @@ impl ExecutionTarget for LiveCluster<'_> {
         for eviction in self.evictions.borrow_mut().iter_mut() {
             eviction.observe(&snapshot);
         }
+        Ok(snapshot)
+    }
+
+    async fn observe_while_waiting(&self, reads: RequiredReads) -> Result<Snapshot, ClusterError> {
+        let snapshot = self.observe(reads).await?;
         Box::pin(self.shut_down_evicted(&snapshot)).await;
         Ok(snapshot)
     }
 
     async fn send(&self, effect: &Effect) -> Result<(), SendError> {
-        self.send_with_mode(effect, RequestMode::Apply).await
+        let started = Instant::now();
+        let sent = self.send_with_mode(effect, RequestMode::Apply).await;
+        log(effect, started, sent.as_ref().err());
+        sent
     }
 
     async fn send_all(&self, effects: &[&Effect]) -> Result<(), (usize, SendError)> {
-        if let Some((Effect::Coordinate { waiter, trigger, description: _ }, preceding)) = effects.split_last() {
-            return self.coordinate(waiter, trigger, preceding).await;
+        if let Some((last @ Effect::Coordinate { waiter, trigger, description: _ }, preceding)) = effects.split_last() {
+            let started = Instant::now();
+            let sent = self.coordinate(waiter, trigger, preceding).await;
+            log(last, started, sent.as_ref().err().map(|(_, error)| error));
+            return sent;
         }
         send_sequentially(self, effects).await
     }
@@ -492,8 +496,10 @@ fn require_done(progress: StageProgress) -> Result<(), SendError> {
     }
 }
 
-fn command(container: &ContainerName, argv: &[String]) -> Probe {
-    Probe { id: "command", container: container.clone(), argv: argv.to_vec() }
+/// Logs one attempt of a step. The message of an error may quote the output of a command, so only its kind is logged.
+fn log(effect: &Effect, started: Instant, error: Option<&SendError>) {
+    let result: &str = error.map_or("applied", Into::into);
+    tracing::debug!(%result, ms = started.elapsed().as_millis(), "step \"{effect}\"");
 }
 
 impl From<ClusterError> for SendError {

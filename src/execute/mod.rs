@@ -13,6 +13,7 @@
 //!
 //! Every wait reports its progress, and which servers do not respond.
 
+pub(crate) mod effects;
 mod evictions;
 mod interrupt;
 mod live;

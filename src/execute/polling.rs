@@ -137,7 +137,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     /// Reads the cluster, unless the user interrupts.
     async fn observe(&self, wait: &Wait, reads: RequiredReads) -> Result<Result<Snapshot, ClusterError>, StopReason> {
         tokio::select! {
-            observed = with_ticks(self.target.observe(reads), || wait.tick(self.target, self.options)) => Ok(observed),
+            observed = with_ticks(self.target.observe_while_waiting(reads), || wait.tick(self.target, self.options)) => Ok(observed),
             () = self.options.interrupt.requested() => Err(self.interrupted(wait.step)),
         }
     }

@@ -13,6 +13,15 @@ pub trait ExecutionTarget {
     /// If it cannot be read now.
     async fn observe(&self, reads: RequiredReads) -> Result<Snapshot, ClusterError>;
 
+    /// Like [`Self::observe`], while a step waits for its checks. Unlike that, it may act: an evicted server that still runs gets its shutdown
+    /// command again.
+    ///
+    /// # Errors
+    /// If the cluster cannot be read now.
+    async fn observe_while_waiting(&self, reads: RequiredReads) -> Result<Snapshot, ClusterError> {
+        self.observe(reads).await
+    }
+
     /// Sends an effect once.
     ///
     /// # Errors
@@ -47,7 +56,8 @@ pub(super) async fn send_sequentially<T: ExecutionTarget + ?Sized>(
 }
 
 /// Why an effect may not have been applied.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum SendError {
     /// The request was refused; retrying will not help.
     Refused(String),

@@ -1,7 +1,8 @@
 //! The journals of one StatefulSet: finds runs, starts new ones, deletes old ones.
 
 use jiff::Timestamp;
-use serde_json::{Value, json};
+use k8s_openapi::api::core::v1::ConfigMap;
+use serde_json::json;
 
 use super::lease::{Lease, TakeOver};
 use super::run_journal::Remote;
@@ -11,7 +12,7 @@ use super::{
     Journal, JournalError, MANAGED_BY, MANAGER, RunJournal, STATEFULSET_UID_LABEL, SUCCESSOR_UID_LABEL, disk, lease,
     to_json_line,
 };
-use crate::cluster::{Address, Cluster, Stopwatch};
+use crate::cluster::{Api, Cluster, Stopwatch, Stored};
 use crate::model::{Gap, Namespace, Resource, RunState, Snapshot, UnfinishedRun, Workload};
 use crate::plan::{Goal, JournalEntry, JournalEvent, Permission, Plan, Run, RunStatus, WorkloadRef};
 use crate::planner;
@@ -91,12 +92,8 @@ impl Journals<'_> {
         disk::is_own(run)
     }
 
-    fn configmaps_address(&self, name: Option<&str>) -> Address {
-        Address::new("/api/v1", &self.storage_namespace(), "configmaps", name)
-    }
-
-    fn configmap_address(&self, run: &Run) -> Address {
-        self.configmaps_address(Some(&self.configmap_name(&run.plan.id.0)))
+    fn configmaps(&self) -> Api<'_, ConfigMap> {
+        self.cluster.namespaced(&self.storage_namespace())
     }
 
     /// The name of the `ConfigMap` of a run.
@@ -149,9 +146,7 @@ impl Journals<'_> {
             },
             "data": {"plan": stored_plan.trim_end(), "entries": serialize_entries(&run.entries)},
         });
-        let create = async {
-            self.cluster.create_object(&self.configmaps_address(None), &configmap).await.map_err(JournalError::Cluster)
-        };
+        let create = async { self.configmaps().create(&configmap).await.map_err(JournalError::Cluster) };
         let journal = Box::pin(self.lock(&run, undoes, create)).await?;
         self.prune().await;
         Ok(journal)
@@ -179,8 +174,9 @@ impl Journals<'_> {
     }
 
     /// Reads the `ConfigMap` of a run, unless another process has written it since the run was read.
-    async fn read_if_unchanged(&self, run: &Run) -> Result<Value, JournalError> {
-        let configmap = self.cluster.read_object(&self.configmap_address(run)).await.map_err(JournalError::Cluster)?;
+    async fn read_if_unchanged(&self, run: &Run) -> Result<Stored<ConfigMap>, JournalError> {
+        let name = self.configmap_name(&run.plan.id.0);
+        let configmap = self.configmaps().get(&name).await.map_err(JournalError::Cluster)?;
         let found = parse_configmap(&configmap, &self.workload, &self.storage()).and_then(|stored| stored.run.ok());
         if found.as_ref() == Some(run) { Ok(configmap) } else { Err(JournalError::TakenOver) }
     }
@@ -210,7 +206,7 @@ impl Journals<'_> {
         &self,
         run: &Run,
         expected: Option<&Run>,
-        configmap: impl Future<Output = Result<Value, JournalError>>,
+        configmap: impl Future<Output = Result<Stored<ConfigMap>, JournalError>>,
     ) -> Result<RunJournal<'_>, JournalError> {
         let waiting = Stopwatch::start();
         let lease = self.acquire(&self.workload).await?;
@@ -232,7 +228,7 @@ impl Journals<'_> {
             }
             let is_new = expected != Some(run);
             let file = disk::open(run, self.location, is_new || disk::is_own(run))?;
-            Ok((file_lock, file, if lease.is_some() { configmap.await? } else { Value::Null }))
+            Ok((file_lock, file, if lease.is_some() { configmap.await? } else { Stored::default() }))
         };
         let opened = opened.await;
         for other in other_leases {
@@ -252,9 +248,9 @@ impl Journals<'_> {
         }
     }
 
-    fn remote(&self, lease: Lease, run: &Run, configmap: &Value) -> Remote<'_> {
-        let version = configmap.pointer("/metadata/resourceVersion").and_then(Value::as_str).unwrap_or_default();
-        Remote { cluster: self.cluster, address: self.configmap_address(run), version: version.to_owned(), lease }
+    fn remote(&self, lease: Lease, run: &Run, configmap: &Stored<ConfigMap>) -> Remote<'_> {
+        let (name, version) = (self.configmap_name(&run.plan.id.0), configmap.version().to_owned());
+        Remote { cluster: self.cluster, configmaps: self.configmaps(), name, version, lease }
     }
 
     /// Passes the journals and the Lease on to the StatefulSet that has replaced this one. Its deletion has orphaned them.
@@ -273,10 +269,13 @@ impl Journals<'_> {
             .into_iter()
             .rev()
             .filter(|one| one.workload.name == successor.name && one.uid.is_some());
-        let journals = own.map(|stored| self.configmaps_address(Some(&self.configmap_name(&stored.id))));
-        for address in journals.chain([lease::address(&storage)]) {
-            self.cluster.patch_object(&address, &patch).await.map_err(JournalError::Cluster)?;
+        for stored in own {
+            self.configmaps().patch(&self.configmap_name(&stored.id), &patch).await.map_err(JournalError::Cluster)?;
         }
+        lease::api(self.cluster, &storage.namespace)
+            .patch(&storage.name, &patch)
+            .await
+            .map_err(JournalError::Cluster)?;
         Ok(())
     }
 
@@ -300,9 +299,8 @@ impl Journals<'_> {
                 .take_while(|old| Some(&old.id) != needed.as_ref())
         });
         for old in oldest {
-            let address = self.configmaps_address(Some(&self.configmap_name(&old.id)));
             if let Some(uid) = &old.uid
-                && self.cluster.delete_object(&address, uid).await.is_err()
+                && self.configmaps().delete(&self.configmap_name(&old.id), uid).await.is_err()
             {
                 return;
             }

@@ -3,12 +3,15 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
+use k8s_openapi::api::coordination::v1::{self as coordination, LeaseSpec};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use serde_json::{Value, json};
 
 use super::run_journal::retry_while_outcome_unknown;
 use super::storage::Storage;
 use super::{JournalError, process};
-use crate::cluster::{Address, Cluster, ClusterError, Stopwatch};
+use crate::cluster::{Api, Cluster, ClusterError, Stopwatch, Stored};
+use crate::model::Namespace;
 
 /// How long a Lease is valid after its last renewal.
 const LEASE_DURATION: Duration = Duration::from_secs(30);
@@ -22,13 +25,14 @@ const PROCESS_ANNOTATION: &str = "kubectl-stateful.io/process";
 /// Maximum attempts to acquire a Lease that is deleted concurrently.
 const MAX_ATTEMPTS: u32 = 5;
 
-const ROOT: &str = "/apis/coordination.k8s.io/v1";
+type StoredLease = Stored<coordination::Lease>;
 
 /// A Lease that this process holds.
 pub(super) struct Lease {
-    address: Address,
+    namespace: Namespace,
+    name: String,
     /// The `acquireTime` this process wrote. `holderIdentity` alone is not unique.
-    acquired: String,
+    acquired: Option<Timestamp>,
     version: String,
     renewed: Stopwatch,
 }
@@ -49,8 +53,6 @@ impl Lease {
         now: Timestamp,
         take_over: TakeOver,
     ) -> Result<Self, JournalError> {
-        let list = Address::new(ROOT, &storage.namespace, "leases", None);
-        let address = address(storage);
         let lease = json!({
             "apiVersion": "coordination.k8s.io/v1",
             "kind": "Lease",
@@ -64,8 +66,8 @@ impl Lease {
         let mut attempts = 0;
         let acquired_lease = loop {
             attempts += 1;
-            let acquired_lease = match cluster.create_object(&list, &lease).await {
-                Err(ClusterError::Conflict(_)) => acquire_existing(cluster, &address, holder, now, take_over).await,
+            let acquired_lease = match api(cluster, &storage.namespace).create(&lease).await {
+                Err(ClusterError::Conflict(_)) => acquire_existing(cluster, storage, holder, now, take_over).await,
                 acquired_lease => acquired_lease.map_err(JournalError::Cluster),
             };
             match acquired_lease {
@@ -75,16 +77,17 @@ impl Lease {
             }
         };
         Ok(Self {
-            address,
-            acquired: acquire_time(&acquired_lease).to_owned(),
-            version: version(&acquired_lease),
+            namespace: storage.namespace.clone(),
+            name: storage.name.clone(),
+            acquired: acquire_time(&acquired_lease),
+            version: acquired_lease.version().to_owned(),
             renewed: Stopwatch::start(),
         })
     }
 
     /// Returns a lock error that names the holder; `None` if the Lease is free or unreadable.
     pub(super) async fn lock_conflict(cluster: &Cluster, storage: &Storage, now: Timestamp) -> Option<JournalError> {
-        let found = cluster.read_object(&address(storage)).await.ok()?;
+        let found = api(cluster, &storage.namespace).get(&storage.name).await.ok()?;
         (!is_released(&found) && !has_expired(&found, now)).then(|| locked_error(&found))
     }
 
@@ -111,12 +114,11 @@ impl Lease {
 
     /// Renews the Lease once, if no other process has acquired it.
     async fn write(&mut self, cluster: &Cluster, now: Timestamp) -> Result<(), JournalError> {
-        let patch = json!({"metadata": {"resourceVersion": self.version}, "spec": {"renewTime": micro_time(now)}});
-        let lease = match cluster.patch_object(&self.address, &patch).await {
+        let patch = json!({"metadata": {"resourceVersion": self.version}, "spec": {"renewTime": MicroTime(now)}});
+        let leases = api(cluster, &self.namespace);
+        let lease = match leases.patch(&self.name, &patch).await {
             // Conflict: either the Lease was taken over, or the response to our last renewal was lost.
-            Err(ClusterError::Outdated(_)) => {
-                cluster.read_object(&self.address).await.map_err(JournalError::Cluster)?
-            }
+            Err(ClusterError::Outdated(_)) => leases.get(&self.name).await.map_err(JournalError::Cluster)?,
             written => written.map_err(JournalError::Cluster)?,
         };
         if holder(&lease).is_empty() {
@@ -125,7 +127,7 @@ impl Lease {
         if acquire_time(&lease) != self.acquired {
             return Err(locked_error(&lease));
         }
-        self.version = version(&lease);
+        lease.version().clone_into(&mut self.version);
         self.renewed = Stopwatch::start();
         Ok(())
     }
@@ -133,19 +135,20 @@ impl Lease {
     /// Releases the Lease. If this fails, it expires.
     pub(super) async fn release(self, cluster: &Cluster) {
         let patch = json!({"metadata": {"resourceVersion": self.version}, "spec": {"holderIdentity": ""}});
-        let _ = cluster.patch_object(&self.address, &patch).await;
+        let _ = api(cluster, &self.namespace).patch(&self.name, &patch).await;
     }
 }
 
 /// Acquires an existing Lease if it is released or expired, or with `--take-over`.
 async fn acquire_existing(
     cluster: &Cluster,
-    address: &Address,
+    storage: &Storage,
     author: &str,
     now: Timestamp,
     take_over: TakeOver,
-) -> Result<Value, JournalError> {
-    let found = cluster.read_object(address).await.map_err(JournalError::Cluster)?;
+) -> Result<StoredLease, JournalError> {
+    let leases = api(cluster, &storage.namespace);
+    let found = leases.get(&storage.name).await.map_err(JournalError::Cluster)?;
     let mut now = now;
     if take_over == TakeOver::No && !is_released(&found) {
         // To allow for clock skew, wait one lease duration and acquire the Lease only if it was not renewed.
@@ -156,59 +159,49 @@ async fn acquire_existing(
         now += LEASE_DURATION;
     }
     let metadata =
-        json!({"resourceVersion": version(&found), "annotations": {PROCESS_ANNOTATION: process::current_identity()}});
+        json!({"resourceVersion": found.version(), "annotations": {PROCESS_ANNOTATION: process::current_identity()}});
     let patch = json!({"metadata": metadata, "spec": spec(author, now)});
-    match cluster.patch_object(address, &patch).await {
+    match leases.patch(&storage.name, &patch).await {
         Err(ClusterError::Outdated(_)) => Err(locked_error(&found)),
         taken => taken.map_err(JournalError::Cluster),
     }
 }
 
-pub(super) fn address(storage: &Storage) -> Address {
-    Address::new(ROOT, &storage.namespace, "leases", Some(&storage.name))
+pub(super) fn api<'c>(cluster: &'c Cluster, namespace: &Namespace) -> Api<'c, coordination::Lease> {
+    cluster.namespaced(namespace)
 }
 
 /// Whether the Lease was released, or its process has ended on this machine.
-fn is_released(lease: &Value) -> bool {
-    let process =
-        lease.pointer("/metadata/annotations").and_then(|all| all.get(PROCESS_ANNOTATION)).and_then(Value::as_str);
-    holder(lease).is_empty() || process.is_some_and(process::has_ended)
+fn is_released(lease: &StoredLease) -> bool {
+    holder(lease).is_empty() || lease.annotation(PROCESS_ANNOTATION).is_some_and(process::has_ended)
 }
 
 fn spec(holder: &str, now: Timestamp) -> Value {
     json!({
         "holderIdentity": holder, "leaseDurationSeconds": LEASE_DURATION.as_secs(),
-        "acquireTime": micro_time(now), "renewTime": micro_time(now),
+        "acquireTime": MicroTime(now), "renewTime": MicroTime(now),
     })
 }
 
-/// A `MicroTime`: the API requires exactly six fractional digits.
-fn micro_time(at: Timestamp) -> String {
-    at.strftime("%Y-%m-%dT%H:%M:%S.%6fZ").to_string()
+fn holder(lease: &StoredLease) -> &str {
+    lease.spec.as_ref().and_then(|spec| spec.holder_identity.as_deref()).unwrap_or_default()
 }
 
-fn holder(lease: &Value) -> &str {
-    lease.pointer("/spec/holderIdentity").and_then(Value::as_str).unwrap_or_default()
-}
-
-fn acquire_time(lease: &Value) -> &str {
-    lease.pointer("/spec/acquireTime").and_then(Value::as_str).unwrap_or_default()
-}
-
-fn version(object: &Value) -> String {
-    object.pointer("/metadata/resourceVersion").and_then(Value::as_str).unwrap_or_default().to_owned()
+fn acquire_time(lease: &StoredLease) -> Option<Timestamp> {
+    Some(lease.spec.as_ref()?.acquire_time.as_ref()?.0)
 }
 
 /// Whether the holder may have died. A renewal in the future counts, too: the clock of the holder may be wrong.
-fn has_expired(lease: &Value, now: Timestamp) -> bool {
-    let renewed =
-        lease.pointer("/spec/renewTime").and_then(Value::as_str).and_then(|text| text.parse::<Timestamp>().ok());
-    let duration_seconds = lease.pointer("/spec/leaseDurationSeconds").and_then(Value::as_i64).unwrap_or(0);
-    renewed.is_some_and(|renewed| now.duration_since(renewed).as_secs().abs() > duration_seconds)
+fn has_expired(lease: &StoredLease, now: Timestamp) -> bool {
+    let Some(LeaseSpec { renew_time: Some(MicroTime(renewed)), lease_duration_seconds, .. }) = lease.spec else {
+        return false;
+    };
+    now.duration_since(renewed).as_secs().abs() > lease_duration_seconds.unwrap_or(0).into()
 }
 
-fn locked_error(lease: &Value) -> JournalError {
-    JournalError::Locked { holder: holder(lease).to_owned(), since: acquire_time(lease).to_owned() }
+fn locked_error(lease: &StoredLease) -> JournalError {
+    let since = acquire_time(lease).map(|at| format!("{at:.6}")).unwrap_or_default();
+    JournalError::Locked { holder: holder(lease).to_owned(), since }
 }
 
 #[cfg(test)]
@@ -230,6 +223,16 @@ mod tests {
         )
     }
 
+    fn stored(lease: Value) -> StoredLease {
+        Stored::decode(lease).unwrap()
+    }
+
+    fn held_since(acquired: &str) -> Lease {
+        let Storage { namespace, name, .. } = storage();
+        let acquired = Some(acquired.parse().unwrap());
+        Lease { namespace, name, acquired, version: "1".to_owned(), renewed: Stopwatch::start() }
+    }
+
     /// A server whose response depends only on the method.
     #[expect(clippy::disallowed_types, reason = "the client under test")]
     fn mock_cluster(reply: impl Fn(&str) -> (u16, &'static str) + Send + 'static) -> Cluster {
@@ -247,21 +250,19 @@ mod tests {
     #[test]
     fn a_lease_expires_some_time_after_its_last_renewal() {
         let at = |text: &str| text.parse::<Timestamp>().unwrap();
-        let lease = json!({"spec": {"renewTime": "2026-01-01T00:00:00.000000Z", "leaseDurationSeconds": 30}});
+        let lease = stored(json!({"spec": {"renewTime": "2026-01-01T00:00:00.000000Z", "leaseDurationSeconds": 30}}));
         assert!(!has_expired(&lease, at("2026-01-01T00:00:30Z")));
         assert!(has_expired(&lease, at("2026-01-01T00:00:31Z")));
         assert!(has_expired(&lease, at("2025-12-31T00:00:00Z")), "a wrong clock does not lock for a day");
-        assert!(!has_expired(&json!({"spec": {}}), at("2026-01-01T00:00:31Z")));
+        assert!(!has_expired(&stored(json!({"spec": {}})), at("2026-01-01T00:00:31Z")));
     }
 
     #[test]
     fn a_lease_can_be_acquired_once_its_process_has_ended() {
         let now = Timestamp::UNIX_EPOCH;
         let held_by = |process: Option<String>| {
-            json!({
-                "metadata": {"annotations": {PROCESS_ANNOTATION: process}},
-                "spec": {"holderIdentity": "me@here pid 1", "renewTime": micro_time(now), "leaseDurationSeconds": 30},
-            })
+            let annotations = process.map(|process| json!({PROCESS_ANNOTATION: process}));
+            stored(json!({"metadata": {"annotations": annotations}, "spec": spec("me@here pid 1", now)}))
         };
         assert!(!is_released(&held_by(None)), "user names and process IDs are reused, so they prove nothing");
         let Some(identity) = process::current_identity() else { return };
@@ -292,8 +293,7 @@ mod tests {
     async fn a_run_survives_an_unavailable_server_but_not_a_refusal() {
         for (code, continues) in [(503, true), (403, false)] {
             let cluster = mock_cluster(move |_| (code, ""));
-            let (address, acquired) = (address(&storage()), "then".to_owned());
-            let mut lease = Lease { address, acquired, version: "1".to_owned(), renewed: Stopwatch::start() };
+            let mut lease = held_since("2026-01-01T00:00:00Z");
             tokio::time::advance(LEASE_DURATION * 2).await;
             let kept = lease.renew(&cluster, Timestamp::UNIX_EPOCH).await;
             assert_eq!(kept.is_ok(), continues, "{code}: {kept:?}");
@@ -302,12 +302,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_lease_that_the_same_user_has_taken_over_is_noticed() {
-        const LEASE: &str =
-            r#"{"metadata": {"resourceVersion": "9"}, "spec": {"holderIdentity": "me", "acquireTime": "now"}}"#;
-        for (acquired, still_held) in [("now", true), ("before", false)] {
+        const LEASE: &str = r#"{"metadata": {"resourceVersion": "9"}, "spec": {"holderIdentity": "me", "acquireTime": "2026-01-01T00:00:00.000002Z"}}"#;
+        for (acquired, still_held) in [("2026-01-01T00:00:00.000002Z", true), ("2026-01-01T00:00:00.000001Z", false)] {
             let cluster = mock_cluster(|method| if method == "PATCH" { OUTDATED } else { (200, LEASE) });
-            let (address, acquired) = (address(&storage()), acquired.to_owned());
-            let mut lease = Lease { address, acquired, version: "1".to_owned(), renewed: Stopwatch::start() };
+            let mut lease = held_since(acquired);
             assert_eq!(lease.confirm(&cluster, || Timestamp::UNIX_EPOCH).await.is_ok(), still_held);
         }
     }
@@ -330,6 +328,6 @@ mod tests {
 
     #[test]
     fn times_have_six_digits() {
-        assert_eq!(micro_time("2026-01-01T00:00:00Z".parse().unwrap()), "2026-01-01T00:00:00.000000Z");
+        assert_eq!(spec("me", "2026-01-01T00:00:00Z".parse().unwrap())["renewTime"], "2026-01-01T00:00:00.000000Z");
     }
 }

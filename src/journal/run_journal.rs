@@ -4,13 +4,14 @@ use std::fs::File;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use serde_json::{Value, json};
+use k8s_openapi::api::core::v1::ConfigMap;
+use serde_json::json;
 use tokio::time::Instant;
 
 use super::journals::serialize_entries;
 use super::lease::Lease;
 use super::{Journal, JournalError, disk};
-use crate::cluster::{Address, Cluster, ClusterError};
+use crate::cluster::{Api, Cluster, ClusterError};
 use crate::plan::{JournalEntry, JournalEvent, Run};
 
 /// How long to wait for a server that does not respond. Nothing else is done meanwhile.
@@ -33,7 +34,8 @@ pub struct RunJournal<'c> {
 /// The journal in the cluster.
 pub(super) struct Remote<'c> {
     pub(super) cluster: &'c Cluster,
-    pub(super) address: Address,
+    pub(super) configmaps: Api<'c, ConfigMap>,
+    pub(super) name: String,
     pub(super) version: String,
     pub(super) lease: Lease,
 }
@@ -97,8 +99,8 @@ impl Journal for RunJournal<'_> {
 impl Remote<'_> {
     /// Writes the entries, retrying while the outcome is unknown. If `confirm` is set, also renews the Lease.
     async fn write(&mut self, entries: (&str, &str), confirm: Option<fn() -> Timestamp>) -> Result<(), JournalError> {
-        let (cluster, address, version, lease) = (self.cluster, &self.address, &mut self.version, &mut self.lease);
-        let written = retry_while_outcome_unknown(async || write(cluster, address, version, entries).await);
+        let Self { cluster, configmaps, name, version, lease } = self;
+        let written = retry_while_outcome_unknown(async || write(configmaps, name, version, entries).await);
         let Some(now) = confirm else { return written.await };
         // Database clients may be blocked during this step, so send both requests concurrently.
         let (written, held) = tokio::join!(written, lease.confirm(cluster, now));
@@ -123,29 +125,25 @@ pub(super) async fn retry_while_outcome_unknown(
 
 /// Replaces the entries once, if no other process has written them.
 async fn write(
-    cluster: &Cluster,
-    address: &Address,
+    configmaps: &Api<'_, ConfigMap>,
+    name: &str,
     version: &mut String,
     (before, after): (&str, &str),
 ) -> Result<(), JournalError> {
     loop {
         let patch = json!({"metadata": {"resourceVersion": version}, "data": {"entries": after}});
-        let found = match cluster.patch_object(address, &patch).await {
+        let found = match configmaps.patch(name, &patch).await {
             // The conflict may come from our previous attempt, if its response was lost.
-            Err(ClusterError::Outdated(_)) => cluster.read_object(address).await.map_err(JournalError::Cluster)?,
+            Err(ClusterError::Outdated(_)) => configmaps.get(name).await.map_err(JournalError::Cluster)?,
             written => written.map_err(JournalError::Cluster)?,
         };
-        let entries = text(&found, "/data/entries");
+        let entries = found.value("entries");
         if entries != after && entries != before {
             return Err(JournalError::TakenOver);
         }
-        *version = text(&found, "/metadata/resourceVersion");
+        found.version().clone_into(version);
         if entries == after {
             return Ok(());
         }
     }
-}
-
-fn text(object: &Value, path: &str) -> String {
-    object.pointer(path).and_then(Value::as_str).unwrap_or_default().to_owned()
 }

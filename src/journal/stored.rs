@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use jiff::Timestamp;
-use serde_json::Value;
+use k8s_openapi::api::core::v1::ConfigMap;
 
 use super::storage::Storage;
 use super::{
     JournalError, JournalLocation, MANAGED_BY, MANAGER, STATEFULSET_UID_LABEL, SUCCESSOR_UID_LABEL, disk, read_run,
 };
-use crate::cluster::{Address, Cluster, ClusterError};
+use crate::cluster::{Cluster, ClusterError, Stored};
 use crate::model::{Namespace, PodName, Uid, is_name};
 use crate::plan::{Goal, Run, RunStatus, Unreadable, WorkloadRef};
 
@@ -109,8 +108,8 @@ pub async fn list_runs(
     location: JournalLocation,
 ) -> Result<Vec<StoredRuns>, JournalError> {
     let Some(first) = workloads.first() else { return Ok(Vec::new()) };
-    let address = Address::new("/api/v1", other.unwrap_or(&first.namespace), "configmaps", None);
-    let (configmaps, unreadable) = match cluster.list_labelled(&address, MANAGED_BY, MANAGER).await {
+    let api = cluster.namespaced::<ConfigMap>(other.unwrap_or(&first.namespace));
+    let (configmaps, unreadable) = match api.list_labelled(MANAGED_BY, MANAGER).await {
         Ok(configmaps) => (configmaps, None),
         Err(error @ ClusterError::Forbidden { .. }) if location == JournalLocation::Local => {
             (Vec::new(), Some(error.to_string()))
@@ -119,8 +118,7 @@ pub async fn list_runs(
     };
     let runs_of = |workload: &WorkloadRef| {
         let storage = Storage::of(workload, other);
-        let own =
-            configmaps.iter().filter(|one| one["metadata"]["labels"][STATEFULSET_UID_LABEL] == workload.uid.as_str());
+        let own = configmaps.iter().filter(|one| one.label(STATEFULSET_UID_LABEL) == Some(workload.uid.as_str()));
         let own = own.filter_map(|configmap| parse_configmap(configmap, workload, &storage));
         let in_cluster = own.chain(runs_of_predecessors(&configmaps, workload, &storage)).collect();
         Ok(StoredRuns::of(
@@ -134,12 +132,11 @@ pub async fn list_runs(
 
 /// The runs of earlier StatefulSets of the same name that count for this one: the history that a recreation has passed on, and an
 /// unfinished recreation.
-fn runs_of_predecessors(configmaps: &[Value], workload: &WorkloadRef, storage: &Storage) -> Vec<StoredRun> {
-    let read = |configmap: &Value| {
-        let labels = &configmap["metadata"]["labels"];
-        let uid = labels[STATEFULSET_UID_LABEL].as_str().filter(|uid| *uid != workload.uid.as_str() && is_name(uid))?;
+fn runs_of_predecessors(configmaps: &[Stored<ConfigMap>], workload: &WorkloadRef, storage: &Storage) -> Vec<StoredRun> {
+    let read = |configmap: &Stored<ConfigMap>| {
+        let uid = configmap.label(STATEFULSET_UID_LABEL).filter(|uid| *uid != workload.uid.as_str() && is_name(uid))?;
         let stored = parse_configmap(configmap, &WorkloadRef { uid: uid.into(), ..workload.clone() }, storage)?;
-        stored.run.is_ok().then(|| (stored, labels[SUCCESSOR_UID_LABEL] == workload.uid.as_str()))
+        stored.run.is_ok().then(|| (stored, configmap.label(SUCCESSOR_UID_LABEL) == Some(workload.uid.as_str())))
     };
     let (passed_on, others): (Vec<_>, Vec<_>) =
         configmaps.iter().filter_map(read).partition(|(_, is_passed_on)| *is_passed_on);
@@ -163,9 +160,9 @@ pub async fn unfinished_recreations(
     namespace: &Namespace,
     other: Option<&Namespace>,
 ) -> Result<Vec<WorkloadRef>, ClusterError> {
-    let address = Address::new("/api/v1", other.unwrap_or(namespace), "configmaps", None);
-    let configmaps = cluster.list_labelled(&address, MANAGED_BY, MANAGER).await?;
-    let plans = configmaps.iter().filter_map(|one| Run::read(one["data"]["plan"].as_str()?, "").ok());
+    let api = cluster.namespaced::<ConfigMap>(other.unwrap_or(namespace));
+    let configmaps = api.list_labelled(MANAGED_BY, MANAGER).await?;
+    let plans = configmaps.iter().filter_map(|one| Run::read(one.value("plan"), "").ok());
     let names: BTreeSet<_> = plans.filter(|run| run.plan.is_recreation()).map(|run| run.plan.workload.name).collect();
     let deleted = names.into_iter().filter_map(|name| {
         let absent = WorkloadRef { namespace: namespace.clone(), name, uid: Uid::default() };
@@ -175,16 +172,19 @@ pub async fn unfinished_recreations(
 }
 
 /// Reads the `ConfigMap` of a run; `None` if it has another name.
-pub(super) fn parse_configmap(configmap: &Value, workload: &WorkloadRef, storage: &Storage) -> Option<StoredRun> {
-    let text = |path| configmap.pointer(path).and_then(Value::as_str).unwrap_or_default();
-    let id = text("/metadata/name").strip_prefix(&storage.name)?.strip_prefix('.')?;
+pub(super) fn parse_configmap(
+    configmap: &Stored<ConfigMap>,
+    workload: &WorkloadRef,
+    storage: &Storage,
+) -> Option<StoredRun> {
+    let id = configmap.name().strip_prefix(&storage.name)?.strip_prefix('.')?;
     Some(StoredRun {
         id: id.to_owned(),
-        run: read_run(workload, id, text("/data/plan"), text("/data/entries")),
+        run: read_run(workload, id, configmap.value("plan"), configmap.value("entries")),
         location: JournalLocation::Cluster,
         workload: workload.clone(),
-        uid: Some(text("/metadata/uid").to_owned()),
-        created: text("/metadata/creationTimestamp").parse().ok().map(Timestamp::as_second),
+        uid: Some(configmap.uid().to_owned()),
+        created: configmap.metadata.creation_timestamp.as_ref().map(|time| time.0.as_second()),
     })
 }
 

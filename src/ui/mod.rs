@@ -5,6 +5,7 @@
 
 mod colour;
 mod draft;
+mod log;
 mod progress;
 mod prompt;
 mod redraw;
@@ -17,6 +18,7 @@ use anstream::AutoStream;
 use anstyle::{AnsiColor, Style};
 
 pub use colour::ColourChoice;
+pub use log::start_debug_log;
 pub use progress::Progress;
 pub use redraw::Redraw;
 

@@ -23,7 +23,6 @@ use serde_json::Value;
 use crate::model::{Gap, Resource, Snapshot};
 
 pub(crate) use attachment::{CsiNode, VolumeAttachment};
-pub(crate) use meta::LabelSelector;
 pub(crate) use pod::Pod;
 pub(crate) use related_objects::{Autoscaler, EndpointSlice, Event, Node, Pdb, Service};
 pub(crate) use scalar::parse_bytes;

@@ -1,5 +1,7 @@
 //! `history`: the number of requests, and journals that cannot be read.
 
+use kubectl_stateful::plan::FORMAT;
+
 use crate::support::program::Home;
 use crate::support::server::{Reply, Request, Server};
 
@@ -8,10 +10,10 @@ const MAPS: &str = "/api/v1/namespaces/shop/configmaps?";
 /// The `ConfigMap` with the journal of a run.
 fn map(set: &str, id: &str) -> String {
     let plan = format!(
-        r#"{{"format":2,"id":"{id}","madeAt":"2026-01-01T00:00:00Z","goal":{{"scaleDown":{{"from":3,"to":2}}}},"#
+        r#"{{"format":{FORMAT},"id":"{id}","madeAt":"2026-01-01T00:00:00Z","goal":{{"scaleDown":{{"from":3,"to":2}}}},"#
     ) + &format!(
         r#""workload":{{"namespace":"shop","name":"{set}","uid":"u-{set}"}},"engine":"generic","container":null,"#
-    ) + r#""maxLagBytes":0,"overrides":[],"notes":[],"steps":[]}"#;
+    ) + r#""maxLagBytes":0,"notes":[],"steps":[]}"#;
     let entry = r#"{"at":"2026-01-01T00:00:00Z","author":"me@here pid 1","event":"finished"}"#;
     let data = serde_json::json!({"plan": plan, "entries": format!("{entry}\n")});
     let labels = serde_json::json!({"kubectl-stateful.io/set-uid": format!("u-{set}")});

@@ -161,7 +161,8 @@ const NODE: &str = "/api/v1/nodes/node-3";
 fn node(ready: &str, taints: &Value) -> (u16, Value) {
     let status =
         json!({"conditions": [{"type": "MemoryPressure", "status": "False"}, {"type": "Ready", "status": ready}]});
-    (200, json!({"metadata": {"uid": "n-1", "resourceVersion": "41"}, "spec": {"taints": taints}, "status": status}))
+    let metadata = json!({"name": "node-3", "uid": "n-1", "resourceVersion": "41"});
+    (200, json!({"metadata": metadata, "spec": {"taints": taints}, "status": status}))
 }
 
 fn out_of_service(tainted: bool) -> Effect {

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::exec::{fails, prints};
+use crate::recorded;
 use crate::scene::Scene;
-use crate::{assert_fixed, recorded};
 
 /// Returns a section of a recording; each starts with `== NAME`.
 fn section(recording: &str, name: &str) -> Option<String> {
@@ -31,5 +31,5 @@ fn drained_node_is_decommissioned_before_removal() {
         serde_json::from_str::<Value>(&output.stdout).ok().and_then(|plan| plan["steps"].as_array().map(Vec::len));
     // With a single step, the StatefulSet is scaled without a decommission.
     let is_fixed = output.code == Some(4) || steps.is_some_and(|steps| steps > 1);
-    assert_fixed("a drained node counts as decommissioned", is_fixed, output);
+    assert!(is_fixed, "a drained node counts as decommissioned: {output:?}");
 }

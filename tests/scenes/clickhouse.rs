@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 
 use crate::cluster::merge;
 use crate::exec::{prints, sections};
+use crate::recorded;
 use crate::report::row;
 use crate::scene::Scene;
-use crate::{assert_fixed, recorded};
 
 const IMAGE: &str = "clickhouse/clickhouse-server:25.3";
 
@@ -35,7 +35,7 @@ fn only_complete_replica_is_not_safe_to_stop() {
     });
     let report = scene.status("chi");
     let safe = &row(&report, "chi-0")["safe"];
-    assert_fixed("a replica that still fetches its data counts as complete", safe["answer"] != "yes", safe);
+    assert_ne!(safe["answer"], "yes", "a replica that still fetches its data counts as complete: {safe:?}");
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn server_with_unreplicated_tables_is_not_removed_with_its_pvc() {
         call.args().is_empty().then(|| prints(server("").replace("# local\n0", &local)))?
     });
     let output = scene.run(&["scale-down", "chi", "--replicas", "1", "--delete-pvcs", "--unverified", "--dry-run"]);
-    assert_fixed("tables of engines other than MergeTree are deleted with their PVC", output.code == Some(4), output);
+    assert_eq!(output.code, Some(4), "tables of engines other than MergeTree are deleted with their PVC: {output:?}");
 }
 
 #[test]
@@ -67,5 +67,5 @@ fn keeper_required_for_quorum_is_not_safe_to_stop() {
     });
     let report = scene.status("chk-k-c-0-0");
     let safe = &row(&report, "chk-k-c-0-0-0")["safe"];
-    assert_fixed("a keeper that is not found in the member list is safe to stop", safe["answer"] != "yes", safe);
+    assert_ne!(safe["answer"], "yes", "a keeper that is not found in the member list is safe to stop: {safe:?}");
 }

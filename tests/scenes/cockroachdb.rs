@@ -1,8 +1,8 @@
 //! CockroachDB in several namespaces with pods of the same name.
 
 use crate::exec::{prints, sections};
+use crate::recorded;
 use crate::scene::Scene;
-use crate::{assert_fixed, recorded};
 
 /// The node list of three regions with three nodes each. Every region has its own namespace with `statefulset/cockroachdb`.
 fn three_regions() -> String {
@@ -27,5 +27,5 @@ fn node_of_this_region_is_decommissioned() {
     let plan = scene.plan(&["scale-down", "cockroachdb", "--replicas", "2", "--unverified"]);
     let steps = plan["steps"].to_string();
     assert!(steps.contains("decommission"), "{steps}");
-    assert_fixed("a node of another region is decommissioned", !steps.contains("\"9\""), steps);
+    assert!(!steps.contains("\"9\""), "a node of another region is decommissioned: {steps:?}");
 }

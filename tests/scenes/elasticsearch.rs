@@ -2,7 +2,6 @@
 
 use serde_json::{Value, json};
 
-use crate::assert_fixed;
 use crate::exec::{fails, prints};
 use crate::report::{codes, finding, short};
 use crate::scene::Scene;
@@ -119,8 +118,7 @@ fn index_with_a_copy_on_every_node_does_not_block_a_removal() {
     let logs = [shard("logs", 0, "p", "os-0"), shard("logs", 0, "r", "os-3")];
     opensearch(4, &security.chain(logs).collect::<Vec<_>>()).serve(&scene);
     let output = scene.run(&["scale-down", "os", "--replicas", "3", "--dry-run"]);
-    let name = "the index of the security plugin blocks every removal";
-    assert_fixed(name, output.code == Some(0), output);
+    assert_eq!(output.code, Some(0), "the index of the security plugin blocks every removal: {output:?}");
 }
 
 #[test]
@@ -129,7 +127,7 @@ fn removal_to_two_master_eligible_nodes_is_refused() {
     let shards = [("logs2", "p", "os-0"), ("logs2", "r", "os-1"), ("logs", "p", "os-0"), ("logs", "r", "os-2")];
     opensearch(3, &shards.map(|(index, kind, node)| shard(index, 0, kind, node))).serve(&scene);
     let output = scene.run(&["scale-down", "os", "--replicas", "2", "--dry-run"]);
-    assert_fixed("a removal to two master-eligible nodes is accepted", output.code == Some(4), output);
+    assert_eq!(output.code, Some(4), "a removal to two master-eligible nodes is accepted: {output:?}");
 }
 
 #[test]

@@ -2,7 +2,6 @@
 
 use serde_json::{Value, json};
 
-use crate::assert_fixed;
 use crate::exec::{fails, prints};
 use crate::scene::Scene;
 
@@ -56,10 +55,10 @@ fn member_that_rejoins_during_its_removal_is_removed_again() {
     let output = scene.run(&["scale-down", "etcd", "--replicas", "3", "--yes", "--timeout", "5s"]);
     assert_eq!((output.code, scene.names("pods").len()), (Some(0), 3), "{output:?}");
     let members = members.lock().unwrap();
-    assert_fixed(
-        "a member that rejoined during its removal stays in the member list",
-        members.len() == 3,
-        (&members, output),
+    assert_eq!(
+        members.len(),
+        3,
+        "a member that rejoined during its removal stays in the member list: {members:?} {output:?}"
     );
 }
 

@@ -3,7 +3,6 @@
 use std::fmt::Write as _;
 use std::sync::{Arc, Mutex};
 
-use crate::assert_fixed;
 use crate::exec::{prints, sections};
 use crate::report::row;
 use crate::scene::Scene;
@@ -43,7 +42,7 @@ fn partitions_are_not_moved_to_full_brokers() {
         _ => None,
     });
     let output = scene.run(&["scale-down", "kafka", "--replicas", "4", "--dry-run"]);
-    assert_fixed("partitions are moved to brokers without enough disk space", output.code == Some(4), output);
+    assert_eq!(output.code, Some(4), "partitions are moved to brokers without enough disk space: {output:?}");
 }
 
 /// A client creates a topic after the drain, and Kafka places it on the empty broker.
@@ -100,7 +99,7 @@ fn failed_controller_of_another_zone_does_not_count_for_the_quorum() {
     });
     let report = scene.status("kafka-a");
     let safe = &row(&report, "kafka-a-0")["safe"];
-    assert_fixed("a controller that failed an hour ago counts for the quorum", safe["answer"] != "yes", safe);
+    assert_ne!(safe["answer"], "yes", "a controller that failed an hour ago counts for the quorum: {safe:?}");
 }
 
 /// Answers for four brokers. Returns the changes that they receive; a reassignment ends at once.

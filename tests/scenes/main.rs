@@ -20,8 +20,6 @@
 //! - The closure of `exec` can keep state between commands, and can change the cluster.
 //! - `scene.start(...)` returns while the program runs. It can then be interrupted, the cluster be changed, or the API server stop.
 //! - `scene.run_with_fault(...)` injects a fault at a change; `scene.run(&["resume", ...])` continues the run.
-//! - A known defect is a test of the correct behaviour with `#[should_panic(expected = "the defect")]`, whose last line is
-//!   `assert_fixed("the defect", ...)`. Once the defect is fixed, the test fails until the attribute is removed.
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
 mod cluster;
@@ -59,6 +57,7 @@ mod clickhouse;
 mod cockroachdb;
 mod credentials;
 mod databases;
+mod debug_log;
 mod deletion;
 mod elasticsearch;
 mod etcd;
@@ -103,10 +102,4 @@ mod yugabytedb;
 fn recorded(path: &str) -> String {
     let path = format!("{}/tests/data/{path}", env!("CARGO_MANIFEST_DIR"));
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"))
-}
-
-/// Asserts the correct behaviour; `defect` describes the wrong one.
-#[track_caller]
-fn assert_fixed(defect: &str, is_fixed: bool, actual: impl std::fmt::Debug) {
-    assert!(is_fixed, "{defect}: {actual:#?}");
 }

@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 
 use crate::cluster::merge;
 use crate::exec::{prints, sections};
+use crate::recorded;
 use crate::report::row;
 use crate::scene::Scene;
-use crate::{assert_fixed, recorded};
 
 /// A section of the recorded output of a member.
 pub(crate) fn recorded_section(scene: &str, ordinal: usize, name: &str) -> String {
@@ -39,7 +39,7 @@ fn secondary_with_a_lag_of_some_operations_is_safe_to_stop() {
     });
     let report = scene.status("orders-mongo");
     let safe = &row(&report, "orders-mongo-2")["safe"];
-    assert_fixed("no member is safe to stop while there are writes", safe["answer"] == "yes", safe);
+    assert_eq!(safe["answer"], "yes", "no member is safe to stop while there are writes: {safe:?}");
     scene
         .run(&["scale-down", "orders-mongo", "--by", "1", "--allow", "redundancy", "--unverified", "--dry-run"])
         .expect_exit(0);

@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 
 use crate::cluster::merge;
 use crate::exec::prints;
+use crate::recorded;
 use crate::report::row;
 use crate::scene::Scene;
-use crate::{assert_fixed, recorded};
 
 /// Four recorded servers with stream ORDERS: its three replicas are on nats-0 to nats-2, its leader is nats-0. `change` can change the
 /// accounts in the output of each server.
@@ -44,7 +44,7 @@ fn member_of_a_stream_with_two_replicas_is_not_safe_to_stop() {
     assert_eq!(row(&report, "nats-2")["safe"]["answer"], "yes", "nats-2 has no stream: {report:#}");
     // A stream with two replicas needs both for its quorum.
     let safe = &row(&report, "nats-1")["safe"];
-    assert_fixed("a member of a stream with two replicas is safe to stop", safe["answer"] == "no", safe);
+    assert_eq!(safe["answer"], "no", "a member of a stream with two replicas is safe to stop: {safe:?}");
 }
 
 #[test]
@@ -62,7 +62,7 @@ fn streams_of_the_same_name_in_two_accounts_are_distinguished() {
     });
     let report = scene.status("nats");
     let safe = &row(&report, "nats-0")["safe"];
-    assert_fixed("streams of the same name in two accounts are confused", safe["answer"] == "no", safe);
+    assert_eq!(safe["answer"], "no", "streams of the same name in two accounts are confused: {safe:?}");
 }
 
 #[test]

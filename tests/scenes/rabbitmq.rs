@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex};
 use serde_json::json;
 
 use crate::exec::{Call, fails, prints, sections, unreachable};
+use crate::recorded;
 use crate::report::row;
 use crate::scene::Scene;
-use crate::{assert_fixed, recorded};
 
 fn node(pod: &str) -> String {
     format!("rabbit@{pod}.mq")
@@ -83,7 +83,7 @@ fn queue_declared_during_the_drain_is_kept() {
     let output = scene.run(&["scale-down", "mq", "--replicas", "3", "--yes", "--timeout", "5s"]);
     let cluster = cluster.lock().unwrap();
     assert!(cluster.is_declared, "mq-3 is drained: {output:?}");
-    assert_fixed("a queue that was declared during the drain is deleted", !cluster.has_deleted, output);
+    assert!(!cluster.has_deleted, "a queue that was declared during the drain is deleted: {output:?}");
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn standalone_node_is_not_removed_with_its_queues() {
         }
     });
     let output = scene.run(&["scale-down", "mq", "--replicas", "2", "--delete-pvcs", "--dry-run"]);
-    assert_fixed("a standalone node is removed with its queues", output.code == Some(4), output);
+    assert_eq!(output.code, Some(4), "a standalone node is removed with its queues: {output:?}");
     let status = scene.run(&["status", "mq", "-o", "json"]);
     assert!(status.contains("separate-cluster") && status.contains("`rabbitmqctl join_cluster`"), "{status:?}");
 }
@@ -121,7 +121,7 @@ fn only_node_of_a_classic_queue_is_not_safe_to_stop() {
     });
     let report = scene.status("mq");
     let safe = &row(&report, "mq-2")["safe"];
-    assert_fixed("the only node of a classic queue is safe to stop", safe["answer"] == "no", safe);
+    assert_eq!(safe["answer"], "no", "the only node of a classic queue is safe to stop: {safe:?}");
 }
 
 #[test]

@@ -3,9 +3,9 @@
 use serde_json::json;
 
 use crate::exec::{Answer, Call, prints, sections};
+use crate::recorded;
 use crate::report::row;
 use crate::scene::Scene;
-use crate::{assert_fixed, recorded};
 
 fn answer(call: &Call) -> Option<Answer> {
     let elsewhere = |peers: String, at: u32| {
@@ -34,7 +34,7 @@ fn two_of_three() -> Scene {
 fn member_required_for_quorum_is_not_safe_to_stop() {
     let report = two_of_three().status("vault");
     let safe = &row(&report, "vault-0")["safe"];
-    assert_fixed("a member that is not found in the member list is safe to stop", safe["answer"] != "yes", safe);
+    assert_ne!(safe["answer"], "yes", "a member that is not found in the member list is safe to stop: {safe:?}");
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! YugabyteDB in several namespaces with pods of the same name.
 
 use crate::exec::{prints, sections};
+use crate::recorded;
 use crate::scene::Scene;
-use crate::{assert_fixed, recorded};
 
 const ZONES: [&str; 3] = ["yb-demo-us-central1-a", "yb-demo-us-central1-b", "yb-demo-us-central1-c"];
 
@@ -45,5 +45,5 @@ fn server_of_this_zone_is_excluded() {
     let plan = scene.plan(&["scale-down", "yb-tserver", "--replicas", "1", "--unverified"]);
     let steps = plan["steps"].to_string();
     assert!(steps.contains("change_blacklist"), "{steps}");
-    assert_fixed("the server of another zone is excluded", !steps.contains(ZONES[0]), steps);
+    assert!(!steps.contains(ZONES[0]), "the server of another zone is excluded: {steps:?}");
 }

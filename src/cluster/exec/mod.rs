@@ -11,6 +11,7 @@ use kube::Api;
 use kube::api::{AttachParams, AttachedProcess};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
 
 pub(super) use shell::IdleShells;
 
@@ -48,7 +49,8 @@ const CONTAINER_STOPPED: [&str; 4] = [
 ];
 
 /// Why a command has no exit code.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 enum ExecError {
     /// It was not started, and would be refused again.
     #[error("{0}")]
@@ -59,6 +61,46 @@ enum ExecError {
     /// It is unknown whether it was started, and what it has done.
     #[error("{0}")]
     Lost(String),
+}
+
+/// A command, and where it runs.
+pub(crate) struct Command<'a> {
+    pub(crate) namespace: &'a Namespace,
+    pub(crate) pod: PodName,
+    pub(crate) container: &'a ContainerName,
+    /// The name of its probe or operation, for the log.
+    pub(crate) name: &'a str,
+    pub(crate) argv: Vec<String>,
+}
+
+impl<'a> Command<'a> {
+    pub(crate) fn probe(namespace: &'a Namespace, pod: &PodName, probe: &'a Probe) -> Self {
+        Self { namespace, pod: pod.clone(), container: &probe.container, name: probe.id, argv: probe.argv.clone() }
+    }
+
+    /// Waits until the command has ended, at most for `timeout`.
+    async fn within(
+        &self,
+        timeout: Duration,
+        run: impl Future<Output = Result<Answer, ExecError>>,
+    ) -> Result<Answer, ExecError> {
+        let started = Instant::now();
+        let timed_out = |_| Err(ExecError::Lost(format!("no response within {timeout:?}")));
+        let result = tokio::time::timeout(timeout, run).await.unwrap_or_else(timed_out);
+        let exit_code = result.as_ref().map_err(<&str>::from).and_then(|answer| match answer {
+            Answer::Ended { exit_code, .. } => Ok(*exit_code),
+            Answer::Failed(_) => Err("lost"),
+        });
+        self.log(started, exit_code);
+        result
+    }
+
+    /// Arguments, input and output may have secrets, and error messages may quote them, so none of them is logged.
+    fn log(&self, started: Instant, exit_code: Result<i32, &'static str>) {
+        let Self { namespace, pod, container, name, argv: _ } = self;
+        let exit = exit_code.map_or_else(str::to_owned, |code| code.to_string());
+        tracing::debug!(%container, %exit, ms = started.elapsed().as_millis(), "exec {name} in {namespace}/{pod}");
+    }
 }
 
 /// The standard input of a command, sent after its script.
@@ -74,70 +116,55 @@ impl Cluster {
     /// and every probe of a server that hangs would leave one more process.
     pub(crate) async fn exec(&self, namespace: &Namespace, pod: &PodName, probe: &Probe, timeout: Duration) -> Answer {
         let _pending = self.pending.register(pod.to_string());
+        let command = Command::probe(namespace, pod, probe);
         let run = async {
-            let command = self.start_command(namespace, pod, probe, Some(timeout), false).await?;
-            command.wait_with_output(async { Input::KeepOpen(b"") }, |_| ()).await
+            let running = self.start(&command, Some(timeout), false).await?;
+            running.wait_with_output(async { Input::KeepOpen(b"") }, |_| ()).await
         };
-        with_timeout(timeout, run).await.unwrap_or_else(|error| Answer::Failed(error.to_string()))
+        command.within(timeout, run).await.unwrap_or_else(|error| Answer::Failed(error.to_string()))
     }
 
-    /// Runs a command in a pod with `text` on its standard input, which stays open, and returns its output, or a failure after `timeout`.
-    pub(crate) async fn exec_with_input(
-        &self,
-        namespace: &Namespace,
-        pod: &PodName,
-        probe: &Probe,
-        text: &[u8],
-        timeout: Duration,
-    ) -> Answer {
+    /// Runs a command with `text` on its standard input, which stays open, and returns its output, or a failure after `timeout`.
+    pub(crate) async fn exec_with_input(&self, command: &Command<'_>, text: &[u8], timeout: Duration) -> Answer {
         let run = async {
-            let command = self.start_command(namespace, pod, probe, None, true).await?;
-            command.wait_with_output(async { Input::KeepOpen(text) }, |_| ()).await
+            self.start(command, None, true).await?.wait_with_output(async { Input::KeepOpen(text) }, |_| ()).await
         };
-        with_timeout(timeout, run).await.unwrap_or_else(|error| Answer::Failed(error.to_string()))
+        command.within(timeout, run).await.unwrap_or_else(|error| Answer::Failed(error.to_string()))
     }
 
     /// Runs a command that changes something, and returns its result. `line` is what it reads from its standard input, if anything.
-    pub(crate) async fn exec_change(
-        &self,
-        namespace: &Namespace,
-        pod: &PodName,
-        probe: &Probe,
-        line: Option<&str>,
-        timeout: Duration,
-    ) -> Outcome {
+    pub(crate) async fn exec_change(&self, command: &Command<'_>, line: Option<&str>, timeout: Duration) -> Outcome {
         let text = line.map(|line| format!("{}\n", line.trim_end_matches('\n'))).unwrap_or_default();
         let run = async {
-            let command = self.start_command(namespace, pod, probe, None, line.is_some()).await?;
-            command.wait_with_output(async { Input::KeepOpen(text.as_bytes()) }, |_| ()).await
+            let running = self.start(command, None, line.is_some()).await?;
+            running.wait_with_output(async { Input::KeepOpen(text.as_bytes()) }, |_| ()).await
         };
-        outcome(probe, with_timeout(timeout, run).await)
+        outcome(&command.argv, command.within(timeout, run).await)
     }
 
-    /// Runs a command in a pod with `text` on its standard input, which stays open, passes each line of its output to `on_line`, and returns
+    /// Runs a command with `text` on its standard input, which stays open, passes each line of its output to `on_line`, and returns
     /// its exit code. There is no time limit: drop the future to cancel it. It must print a line more often than every [`IDLE_TIMEOUT`].
     ///
     /// # Errors
     /// If the command cannot be started, or its result is unknown.
     pub(crate) async fn exec_streaming(
         &self,
-        namespace: &Namespace,
-        pod: &PodName,
-        probe: &Probe,
+        command: &Command<'_>,
         text: &[u8],
         on_line: impl FnMut(&str),
     ) -> Result<i32, String> {
-        let run = async { self.start_command(namespace, pod, probe, None, true).await?.lines(text, on_line).await };
-        run.await.map_err(|error| error.to_string())
+        let started = Instant::now();
+        let result = async { self.start(command, None, true).await?.lines(text, on_line).await }.await;
+        command.log(started, result.as_ref().copied().map_err(<&str>::from));
+        result.map_err(|error| error.to_string())
     }
 
     /// Runs two commands at the same time. Once both have printed `ready`, `first` runs; if it succeeds and the waiting command still runs,
     /// the acting one gets a line on its standard input. Returns the results of both.
     pub(crate) async fn exec_coordinated(
         &self,
-        namespace: &Namespace,
-        (waiting, waiting_command): (&PodName, &Probe),
-        (acting, acting_command): (&PodName, &Probe),
+        waiting: &Command<'_>,
+        acting: &Command<'_>,
         first: impl Future<Output = bool>,
         timeout: Duration,
     ) -> (Outcome, Outcome) {
@@ -146,10 +173,10 @@ impl Cluster {
         let (acting_reports, acting_ready) = ready_signal();
         let wait = async {
             let run = async {
-                let command = self.start_command(namespace, waiting, waiting_command, None, false).await?;
-                command.wait_with_output(async { Input::KeepOpen(b"") }, waiting_reports).await
+                let running = self.start(waiting, None, false).await?;
+                running.wait_with_output(async { Input::KeepOpen(b"") }, waiting_reports).await
             };
-            let result = with_timeout(timeout, run).await;
+            let result = waiting.within(timeout, run).await;
             still_waits.set(false);
             result
         };
@@ -161,40 +188,32 @@ impl Cluster {
                 Input::Close
             }
         };
-        let act = async {
-            self.start_command(namespace, acting, acting_command, None, true)
-                .await?
-                .wait_with_output(request, acting_reports)
-                .await
-        };
-        let (waited, acted) = tokio::join!(wait, with_timeout(timeout, act));
-        (outcome(waiting_command, waited), outcome(acting_command, acted))
+        let act = async { self.start(acting, None, true).await?.wait_with_output(request, acting_reports).await };
+        let (waited, acted) = tokio::join!(wait, acting.within(timeout, act));
+        (outcome(&waiting.argv, waited), outcome(&acting.argv, acted))
     }
 
-    /// Starts a command in a pod. `timeout` ends it there, and `reads_stdin` means that it reads more than its own script.
-    async fn start_command(
+    /// Starts a command. `timeout` ends it in its container, and `reads_stdin` means that it reads more than its own script.
+    async fn start(
         &self,
-        namespace: &Namespace,
-        pod: &PodName,
-        probe: &Probe,
+        command: &Command<'_>,
         timeout: Option<Duration>,
         reads_stdin: bool,
     ) -> Result<RunningCommand, ExecError> {
-        let script = Script::of(&probe.argv).map(|script| script.input(reads_stdin));
-        let mut argv = if script.is_some() { Script::command() } else { probe.argv.clone() };
+        let script = Script::of(&command.argv).map(|script| script.input(reads_stdin));
+        let mut argv = if script.is_some() { Script::command() } else { command.argv.clone() };
         if let Some(timeout) = timeout.filter(|_| argv.first().is_some_and(|program| program == "sh")) {
             let seconds = seconds_in_container(timeout).to_string();
             argv.splice(0..0, ["sh", "-c", TIMEOUT_SCRIPT, "kubectl-stateful", &seconds].map(str::to_owned));
         }
-        let process = self.attach(namespace, pod, &probe.container, &argv, reads_stdin || script.is_some()).await?;
+        let process = self.attach(command, &argv, reads_stdin || script.is_some()).await?;
         Ok(RunningCommand { process, script })
     }
 
+    /// Starts `argv` in the container of a command.
     async fn attach(
         &self,
-        namespace: &Namespace,
-        pod: &PodName,
-        container: &ContainerName,
+        Command { namespace, pod, container, .. }: &Command<'_>,
         argv: &[String],
         has_input: bool,
     ) -> Result<AttachedProcess, ExecError> {
@@ -308,18 +327,13 @@ fn ready_signal() -> (impl FnMut(&str), oneshot::Receiver<Stopwatch>) {
     (on_line, ready)
 }
 
-fn outcome(probe: &Probe, result: Result<Answer, ExecError>) -> Outcome {
+fn outcome(argv: &[String], result: Result<Answer, ExecError>) -> Outcome {
     match result {
-        Ok(answer) => Outcome::of(&probe.argv, answer),
+        Ok(answer) => Outcome::of(argv, answer),
         Err(ExecError::Refused(why)) => Outcome::Failed(why),
         Err(ExecError::NotStarted(why)) => Outcome::Again(why),
         Err(ExecError::Lost(why)) => Outcome::Unknown(why),
     }
-}
-
-async fn with_timeout<T>(timeout: Duration, run: impl Future<Output = Result<T, ExecError>>) -> Result<T, ExecError> {
-    let timed_out = |_| ExecError::Lost(format!("no response within {timeout:?}"));
-    tokio::time::timeout(timeout, run).await.map_err(timed_out)?
 }
 
 fn incomplete(error: &std::io::Error) -> ExecError {

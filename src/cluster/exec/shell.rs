@@ -11,7 +11,7 @@ use futures_util::future::{LocalBoxFuture, try_join};
 use kube::api::AttachedProcess;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
-use super::{ExecError, exit_code, read_lines, seconds_in_container, with_timeout};
+use super::{Command, ExecError, exit_code, read_lines, seconds_in_container};
 use crate::cluster::{Cluster, Stopwatch};
 use crate::model::{Answer, Pod, Probe, Script, Uid};
 
@@ -101,28 +101,28 @@ impl Cluster {
             return self.exec(&pod.meta.namespace, &pod.name(), probe, timeout).await;
         };
         let _pending = self.pending.register(pod.meta.name.clone());
+        let command = Command::probe(&pod.meta.namespace, &pod.name(), probe);
         let run = async {
             // A shell ends with its container, which may run again by now.
             if let Some(shell) = self.idle_shells.take(&pod.meta.uid, probe)
-                && let Ok(answered @ (_, Some(_))) =
-                    shell.request(&format!("{}\n", seconds_in_container(timeout))).await
+                && let Ok((answer, Some(shell))) = shell.request(&format!("{}\n", seconds_in_container(timeout))).await
             {
-                return Ok(answered);
+                self.idle_shells.keep(shell);
+                return Ok(answer);
             }
-            self.start_shell(pod, probe, timeout).await?.request(&script.input(false)).await
+            let (answer, shell) = self.start_shell(pod, probe, timeout).await?.request(&script.input(false)).await?;
+            if let Some(shell) = shell {
+                self.idle_shells.keep(shell);
+            }
+            Ok(answer)
         };
-        let (answer, shell) =
-            with_timeout(timeout, run).await.unwrap_or_else(|error| (Answer::Failed(error.to_string()), None));
-        if let Some(shell) = shell {
-            self.idle_shells.keep(shell);
-        }
-        answer
+        command.within(timeout, run).await.unwrap_or_else(|error| Answer::Failed(error.to_string()))
     }
 
     async fn start_shell(&self, pod: &Pod, probe: &Probe, timeout: Duration) -> Result<Shell, ExecError> {
         let delimiter = format!("end-{:016x}:", RandomState::new().hash_one(()));
         let argv = Script::repeating_command(&delimiter, seconds_in_container(timeout), IDLE_TIMEOUT.as_secs());
-        let mut process = self.attach(&pod.meta.namespace, &pod.name(), &probe.container, &argv, true).await?;
+        let mut process = self.attach(&Command::probe(&pod.meta.namespace, &pod.name(), probe), &argv, true).await?;
         let (Some(stdin), Some(stdout), Some(stderr)) = (process.stdin(), process.stdout(), process.stderr()) else {
             return Err(ExecError::Lost("the command has no standard streams".to_owned()));
         };

@@ -96,8 +96,9 @@ async fn coordinate(
         tokio::time::sleep(first).await;
         true
     };
-    let (waiting, acting) = ((&"db-1".into(), &probe), (&"db-0".into(), &probe));
-    let outcomes = cluster.exec_coordinated(&"shop".into(), waiting, acting, before, Duration::from_secs(10)).await;
+    let namespace = "shop".into();
+    let [waiting, acting] = ["db-1", "db-0"].map(|pod| Command::probe(&namespace, &pod.into(), &probe));
+    let outcomes = cluster.exec_coordinated(&waiting, &acting, before, Duration::from_secs(10)).await;
     let (line, requests) = (line.lock().unwrap().clone(), requests.lock().unwrap().clone());
     (outcomes, line, requests)
 }
@@ -137,8 +138,8 @@ async fn a_command_that_is_not_started_or_loses_its_connection_ends_at_once() {
         };
         let probe = Probe { id: "command", container: "main".into(), argv: Script::argv(&"#".repeat(1 << 18), &[]) };
         let (namespace, pod) = ("shop".into(), "db-0".into());
-        let (_open, outcome) =
-            tokio::join!(serve, cluster.exec_change(&namespace, &pod, &probe, None, Duration::from_secs(20)));
+        let command = Command::probe(&namespace, &pod, &probe);
+        let (_open, outcome) = tokio::join!(serve, cluster.exec_change(&command, None, Duration::from_secs(20)));
         assert!(format!("{outcome:?}").contains(expected), "{outcome:?}");
     }
 }

@@ -22,6 +22,7 @@ use super::journal_args::{
     JournalArgs, LOCAL_HINT, journal_failure, resume_hint, warn_unreadable_journals, with_recovery_hints,
 };
 use crate::cluster::{Cluster, RequestMode, parse_duration};
+use crate::execute::effects::is_allowed;
 use crate::execute::{ExecutionOptions, ExecutionTarget, Interrupt, LiveCluster, SendError, StopReason, execute};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals, RunJournal};
@@ -358,7 +359,7 @@ impl Change<'_> {
         for permission in &needed {
             let namespace =
                 if of_journal.contains(permission) { &journals.storage_namespace() } else { &plan.workload.namespace };
-            if !self.cluster.is_allowed(namespace, permission).await? {
+            if !is_allowed(self.cluster, namespace, permission).await? {
                 missing.push(permission.to_string());
             }
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::Change;
 use crate::commands::journal_args::{resume_hint, with_recovery_hints};
 use crate::execute::StopReason;
+use crate::execute::effects::statefulset;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalError, Journals};
 use crate::model::HELPER_LABEL;
@@ -37,7 +38,8 @@ impl Change<'_> {
                 ("Stopped", format!("{goal} stopped, {done}, by {} (run {id}): {why}", journals.author), true)
             }
         };
-        self.cluster.record_event(&journals.workload, reason, &message, warning, (self.context.now)()).await;
+        statefulset::record_event(self.cluster, &journals.workload, reason, &message, warning, (self.context.now)())
+            .await;
     }
 
     /// Reports an event of the run. On a terminal, it updates the progress line; otherwise, it prints a line for each change.

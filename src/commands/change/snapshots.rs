@@ -3,6 +3,7 @@
 use jiff::SignedDuration;
 
 use super::{Change, run_id};
+use crate::execute::effects::volume_snapshots;
 use crate::failure::{Failure, FailureKind};
 use crate::model::HELPER_LABEL;
 use crate::phrase::kubectl;
@@ -27,7 +28,7 @@ impl Change<'_> {
             return Err(refuse("no member has a PVC".to_owned()));
         }
         let names = claims.iter().map(|claim| format!("pvc/{}", claim.name)).collect::<Vec<_>>().join(", ");
-        let classes = self.cluster.snapshot_classes(&claims).await?;
+        let classes = volume_snapshots::classes(self.cluster, &claims).await?;
         let claims = claims.into_iter().zip(classes).map(|(claim, class)| match class {
             Some(class) => Ok((claim, class)),
             None => Err(refuse(format!("the driver of pvc/{} has no default VolumeSnapshotClass", claim.name))),

@@ -5,6 +5,8 @@ use crate::cluster::ClusterError;
 use crate::commands::journal_args::journal_failure;
 use crate::commands::migrate::Member;
 use crate::commands::plan_input::find_workload;
+use crate::execute::effects::recreate;
+use crate::execute::effects::resize::storage_quotas;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals};
 use crate::model::{Objection, PodName, Snapshot};
@@ -20,7 +22,7 @@ impl Rolling<'_> {
 
     /// The API server enforces quotas too, but would refuse only the PVC that exceeds one.
     pub(super) async fn check_quotas(&self, snapshot: &Snapshot, storage: &StorageChange) -> Result<(), Failure> {
-        let quotas = match self.change.cluster.storage_quotas(&self.workload(snapshot)?.meta.namespace).await {
+        let quotas = match storage_quotas(self.change.cluster, &self.workload(snapshot)?.meta.namespace).await {
             Err(why @ ClusterError::Forbidden { .. }) => {
                 self.change.context.ui.warn(&format!("a quota may refuse some of the PVCs ({why})"));
                 return Ok(());
@@ -44,8 +46,8 @@ impl Rolling<'_> {
             return Err(Failure::new(FailureKind::Refused, message).hint("omit --journal local, or pass --only-pvcs"));
         }
         let set = &WorkloadRef::of(workload);
-        let recreation = cluster.read_recreation(set, &storage.volume).await?;
-        let competitors = cluster.competing_controllers(set, &workload.template.labels).await?;
+        let recreation = recreate::read(cluster, set, &storage.volume).await?;
+        let competitors = recreate::competing_controllers(cluster, set, &workload.template.labels).await?;
         let (situation, now) = (self.input.situation(snapshot, self.criteria)?, (context.now)());
         planner::plan_recreation(&situation, &self.restart, (&recreation, &competitors), (run_id(now), now))
             .map_err(|objection| self.refuse(storage, objection))

@@ -1,11 +1,14 @@
 //! The parts of a pod template that are copied into the pods that this program creates.
 //!
 //! These pods are created with the rights of the user, who may be exempt from admission rules that apply to the owner of the template. So
-//! only listed fields are copied, all of which the Pod Security Standard `baseline` allows.
+//! only listed fields are copied, all of which the Pod Security Standard `baseline` allows. They are copied as JSON, so that they keep
+//! the subfields of newer Kubernetes versions.
 
-use serde_json::{Map, Value, json};
+use k8s_openapi::api::core::v1::EnvVar;
+use serde_json::{Value, json};
 
-use super::{Cluster, ClusterError};
+use super::{elements, pick, statefulset};
+use crate::cluster::{Cluster, ClusterError};
 use crate::plan::WorkloadRef;
 
 /// The fields that every created pod needs to start like a member.
@@ -43,16 +46,6 @@ const CAPABILITIES: &[&str] = &[
 
 /// The CSI driver that provides secrets as files.
 const SECRETS_DRIVER: &str = "secrets-store.csi.k8s.io";
-
-/// Copies these fields of an object.
-pub(super) fn pick(object: &Value, fields: &[&str]) -> Map<String, Value> {
-    fields.iter().filter_map(|field| Some(((*field).to_owned(), object.get(field)?.clone()))).collect()
-}
-
-/// The elements of a list, which may be missing.
-pub(super) fn elements(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
 
 /// Finds a container of a pod template.
 pub(super) fn container<'t>(template: &'t Value, name: &str) -> Result<&'t Value, String> {
@@ -96,30 +89,25 @@ pub(super) fn configuration_volume(volume: &Value) -> Option<Value> {
     (!copy.is_empty()).then(|| pick(volume, &["name"]).into_iter().chain(copy).collect())
 }
 
-impl Cluster {
-    /// Reads the commands, arguments and literal variables (`NAME=VALUE`) of the init containers of a pod template, and of the container
-    /// `server`. Snapshots omit them: they may contain secrets.
-    pub(crate) async fn launch_settings(
-        &self,
-        workload: &WorkloadRef,
-        server: &str,
-    ) -> Result<Vec<String>, ClusterError> {
-        let set = self.read_statefulset(workload).await?;
-        let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
-        let mut settings = Vec::new();
-        let spec = &set["spec"]["template"]["spec"];
-        let servers = items(&spec["containers"]).into_iter().filter(|container| container["name"] == server);
-        // With this policy it is a sidecar.
-        let init =
-            items(&spec["initContainers"]).into_iter().filter(|container| container["restartPolicy"] != "Always");
-        for container in init.chain(servers) {
-            let words = [items(&container["command"]), items(&container["args"])].concat();
-            settings.extend(words.iter().filter_map(Value::as_str).map(str::to_owned));
-            let assignment = |one: &Value| Some(format!("{}={}", one["name"].as_str()?, one["value"].as_str()?));
-            settings.extend(items(&container["env"]).iter().filter_map(assignment));
-        }
-        Ok(settings)
+/// Reads the commands, arguments and literal variables (`NAME=VALUE`) of the init containers of a pod template, and of the container
+/// `server`. Snapshots omit them: they may contain secrets.
+pub(crate) async fn launch_settings(
+    cluster: &Cluster,
+    workload: &WorkloadRef,
+    server: &str,
+) -> Result<Vec<String>, ClusterError> {
+    let set = statefulset::read(cluster, workload).await?;
+    let Some(spec) = set.spec.as_ref().and_then(|spec| spec.template.spec.as_ref()) else { return Ok(Vec::new()) };
+    let servers = spec.containers.iter().filter(|container| container.name == server);
+    // With this policy it is a sidecar.
+    let init = spec.init_containers.iter().flatten().filter(|one| one.restart_policy.as_deref() != Some("Always"));
+    let assignment = |variable: &EnvVar| Some(format!("{}={}", variable.name, variable.value.as_ref()?));
+    let mut settings = Vec::new();
+    for container in init.chain(servers) {
+        settings.extend(container.command.iter().chain(&container.args).flatten().cloned());
+        settings.extend(container.env.iter().flatten().filter_map(assignment));
     }
+    Ok(settings)
 }
 
 /// A template with every privilege, and its only container.

@@ -1,12 +1,12 @@
 //! The two copy pods. They are made from the pod template: its image is on the node already, and the scheduler checks that the member
-//! fits on the target node.
+//! fits on the target node. The parts of the template stay JSON, so that the scheduler also gets the rules of newer Kubernetes versions.
 
 use serde_json::{Map, Value, json};
 
 use super::nodes::toleration;
-use super::text;
 use crate::analyze::POD_NAME_LABEL;
-use crate::cluster::pod_template::{self, COMMON_FIELDS, elements, pick, security_context};
+use crate::execute::effects::pod_template::{self, COMMON_FIELDS, security_context};
+use crate::execute::effects::{elements, pick};
 use crate::model::HELPER_LABEL;
 use crate::plan::{Relocation, RunId};
 use crate::wire::parse_bytes;
@@ -175,7 +175,9 @@ impl Blueprint<'_> {
         let mut limits = pick(&database["resources"]["limits"], &["cpu"]);
         // The index needs 16 bytes for 128 KiB, in up to four copies; a million files need 500 MB.
         let needed = (1 << 30) + self.relocation.claims.iter().map(|one| one.bytes >> 11).max().unwrap_or_default();
-        let memory = parse_bytes(text(database, "/resources/limits/memory"))
+        let memory = database["resources"]["limits"]["memory"]
+            .as_str()
+            .and_then(parse_bytes)
             .map_or(needed, |limit| limit.clamp(READER_MEMORY, needed));
         limits.insert("memory".to_owned(), json!(memory.to_string()));
         container["resources"] =

@@ -1,24 +1,25 @@
 //! Replaces a StatefulSet with one that has another `volumeClaimTemplate`, and adopts the same pods.
 //!
-//! Between the deletion and the creation, the plan and the orphaned `ControllerRevision` are all that is left of it.
+//! Between the deletion and the creation, the plan and the orphaned `ControllerRevision` are all that is left of it. Its *manifest* is JSON,
+//! so that the new StatefulSet keeps the fields of newer Kubernetes versions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde::Deserialize;
+use k8s_openapi::api::apps::v1::{ControllerRevision, DaemonSet, ReplicaSet, StatefulSet};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
+use k8s_openapi::{Metadata, NamespaceResourceScope};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::pod_template::{elements, pick};
-use super::relocate::{annotation, is_terminating, text};
-use super::rollout::{is_on_delete, require_observed, template_of};
-use super::write::MANAGER;
-use super::{Address, Cluster, ClusterError, RequestMode, StageProgress, Stopwatch};
-use crate::model::{REVISION_LABEL, STRATEGY_ANNOTATION, Selector, parse_ordinal};
+use super::rollout::{require_observed, template_of};
+use super::{StageProgress, elements, pick, remove, selects, statefulset};
+use crate::cluster::{Api, Cluster, ClusterError, MANAGER, RequestMode, Stopwatch, Stored};
+use crate::model::{REVISION_LABEL, STRATEGY_ANNOTATION, parse_ordinal};
 use crate::phrase::{kubectl, quantity};
 use crate::plan::{ObjectRef, RecreateStage, Recreation, RunId, VolumeChange, WorkloadRef};
-use crate::wire::LabelSelector;
 
-const APPS: &str = "/apis/apps/v1";
 const POLICY: &str = "persistentVolumeClaimRetentionPolicy";
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 /// The annotation of a StatefulSet with the run that must still restore its settings.
@@ -27,64 +28,65 @@ const RECREATED_BY: &str = "kubectl-stateful.io/recreated-by";
 const ORPHAN_TIME: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-impl Cluster {
-    /// Reads what a plan must store to recreate a StatefulSet.
-    pub(crate) async fn read_recreation(
-        &self,
-        set: &WorkloadRef,
-        volume: &VolumeChange,
-    ) -> Result<Recreation, ClusterError> {
-        let found = self.read_statefulset(set).await?;
-        let name = text(&found, "/status/updateRevision");
-        let revision = self.read_object(&revision_address(set, name)).await?;
-        Ok(Recreation {
-            volume: volume.clone(),
-            revision: ObjectRef { name: name.to_owned(), uid: text(&revision, "/metadata/uid").into() },
-            manifest: without_pod_template(&found, &revision),
-        })
-    }
-
-    /// Names the other controllers that would adopt pods with these labels, or their revisions, once they are orphaned.
-    pub(crate) async fn competing_controllers(
-        &self,
-        set: &WorkloadRef,
-        labels: &BTreeMap<String, String>,
-    ) -> Result<Vec<String>, ClusterError> {
-        let mut names = Vec::new();
-        for resource in ["statefulsets", "daemonsets", "replicasets"] {
-            for other in self.list_all(&Address::new(APPS, &set.namespace, resource, None)).await? {
-                let selector = LabelSelector::deserialize(&other["spec"]["selector"]).ok().map(Selector::from);
-                if other["metadata"]["uid"] != set.uid.as_str() && selector.is_none_or(|one| one.matches(labels)) {
-                    names.push(format!("{}/{}", resource.trim_end_matches('s'), text(&other, "/metadata/name")));
-                }
-            }
-        }
-        Ok(names)
-    }
-
-    /// Does the next part of a stage. A dry run validates the deletion and the creation.
-    pub(super) async fn recreate(
-        &self,
-        (set, run): (&WorkloadRef, &RunId),
-        stage: RecreateStage,
-        planned: &Recreation,
-        mode: RequestMode,
-    ) -> Result<StageProgress, ClusterError> {
-        let recreator = Recreator { cluster: self, set, run, planned, address: Address::statefulset(set) };
-        match (stage, mode) {
-            (RecreateStage::Replace, RequestMode::DryRun) => {
-                recreator.validate(&self.read_statefulset(set).await?).await.map(|()| StageProgress::Done)
-            }
-            (_, RequestMode::DryRun) => Ok(StageProgress::Done),
-            (RecreateStage::RetainClaims, _) => recreator.retain_claims().await,
-            (RecreateStage::Replace, _) => recreator.replace().await,
-            (RecreateStage::Restore, _) => recreator.restore().await,
-        }
-    }
+/// Reads what a plan must store to recreate a StatefulSet.
+pub(crate) async fn read(
+    cluster: &Cluster,
+    set: &WorkloadRef,
+    volume: &VolumeChange,
+) -> Result<Recreation, ClusterError> {
+    let found = statefulset::read(cluster, set).await?;
+    let name = found.update_revision();
+    let revision = cluster.namespaced::<ControllerRevision>(&set.namespace).get(name).await?;
+    Ok(Recreation {
+        volume: volume.clone(),
+        revision: ObjectRef { name: name.to_owned(), uid: revision.uid().into() },
+        manifest: without_pod_template(&found, &revision),
+    })
 }
 
-fn revision_address(set: &WorkloadRef, name: &str) -> Address {
-    Address::new(APPS, &set.namespace, "controllerrevisions", Some(name))
+/// Names the other controllers that would adopt pods with these labels, or their revisions, once they are orphaned.
+pub(crate) async fn competing_controllers(
+    cluster: &Cluster,
+    set: &WorkloadRef,
+    labels: &BTreeMap<String, String>,
+) -> Result<Vec<String>, ClusterError> {
+    Ok([
+        competing::<StatefulSet>(cluster, set, labels, |one| Some(&one.spec.as_ref()?.selector)).await?,
+        competing::<DaemonSet>(cluster, set, labels, |one| Some(&one.spec.as_ref()?.selector)).await?,
+        competing::<ReplicaSet>(cluster, set, labels, |one| Some(&one.spec.as_ref()?.selector)).await?,
+    ]
+    .concat())
+}
+
+async fn competing<K: Metadata<Ty = ObjectMeta, Scope = NamespaceResourceScope> + DeserializeOwned>(
+    cluster: &Cluster,
+    set: &WorkloadRef,
+    labels: &BTreeMap<String, String>,
+    selector: fn(&K) -> Option<&LabelSelector>,
+) -> Result<Vec<String>, ClusterError> {
+    let all = cluster.namespaced::<K>(&set.namespace).list().await?;
+    let others = all.iter().filter(|other| other.uid() != set.uid.as_str() && selects(selector(other), labels));
+    Ok(others.map(|other| format!("{}/{}", K::KIND.to_lowercase(), other.name())).collect())
+}
+
+/// Does the next part of a stage. A dry run validates the deletion and the creation.
+pub(super) async fn advance(
+    cluster: &Cluster,
+    (set, run): (&WorkloadRef, &RunId),
+    stage: RecreateStage,
+    planned: &Recreation,
+    mode: RequestMode,
+) -> Result<StageProgress, ClusterError> {
+    let recreator = Recreator { cluster, set, run, planned };
+    match (stage, mode) {
+        (RecreateStage::Replace, RequestMode::DryRun) => {
+            recreator.validate(&statefulset::read(cluster, set).await?).await.map(|()| StageProgress::Done)
+        }
+        (_, RequestMode::DryRun) => Ok(StageProgress::Done),
+        (RecreateStage::RetainClaims, _) => recreator.retain_claims().await,
+        (RecreateStage::Replace, _) => recreator.replace().await,
+        (RecreateStage::Restore, _) => recreator.restore().await,
+    }
 }
 
 struct Recreator<'a> {
@@ -92,58 +94,55 @@ struct Recreator<'a> {
     set: &'a WorkloadRef,
     run: &'a RunId,
     planned: &'a Recreation,
-    address: Address,
 }
 
 impl Recreator<'_> {
-    fn is_old(&self, object: &Value) -> bool {
-        object["metadata"]["uid"] == self.set.uid.as_str()
+    fn sets(&self) -> Api<'_, StatefulSet> {
+        statefulset::api(self.cluster, self.set)
+    }
+
+    fn is_old(&self, object: &Stored<StatefulSet>) -> bool {
+        object.uid() == self.set.uid.as_str()
     }
 
     fn conflict(&self, predicate: &str) -> ClusterError {
         ClusterError::Conflict(format!("statefulset/{} {predicate}", self.set.name))
     }
 
-    async fn patch(&self, found: &Value, mut patch: Value) -> Result<Value, ClusterError> {
-        patch["metadata"]["resourceVersion"] = found["metadata"]["resourceVersion"].clone();
-        self.cluster.patch_object(&self.address, &patch).await
-    }
-
-    async fn revision(&self) -> Result<Value, ClusterError> {
+    async fn revision(&self) -> Result<Stored<ControllerRevision>, ClusterError> {
         let revision = &self.planned.revision;
-        self.cluster.read_same_object(&revision_address(self.set, &revision.name), revision).await
+        self.cluster.namespaced(&self.set.namespace).get_same(&revision.name, &revision.uid).await
     }
 
     /// The names of the pods, whether they are orphaned or not.
     async fn pod_names(&self) -> Result<Vec<String>, ClusterError> {
-        let list = Address::new("/api/v1", &self.set.namespace, "pods", None);
-        let pods = self.cluster.list_labelled(&list, REVISION_LABEL, &self.planned.revision.name).await?;
-        Ok(pods.iter().map(|pod| text(pod, "/metadata/name").to_owned()).collect())
+        let pods = self.cluster.namespaced::<Pod>(&self.set.namespace);
+        let pods = pods.list_labelled(REVISION_LABEL, &self.planned.revision.name).await?;
+        Ok(pods.iter().map(|pod| pod.name().to_owned()).collect())
     }
 
     /// The deletion orphans the PVCs too, but a controller with an outdated cache could make the deleted StatefulSet their owner again.
     async fn retain_claims(&self) -> Result<StageProgress, ClusterError> {
-        let found = self.cluster.read_statefulset(self.set).await?;
-        if found["spec"][POLICY]["whenDeleted"] == "Delete" {
+        let found = statefulset::read(self.cluster, self.set).await?;
+        if found.deletes_pvcs() {
             let metadata = json!({"annotations": {RECREATED_BY: self.run}});
-            self.patch(&found, json!({"metadata": metadata, "spec": {POLICY: {"whenDeleted": "Retain"}}})).await?;
+            self.sets()
+                .patch_unchanged(&found, json!({"metadata": metadata, "spec": {POLICY: {"whenDeleted": "Retain"}}}))
+                .await?;
         }
-        let list = Address::new("/api/v1", &self.set.namespace, "persistentvolumeclaims", None);
-        let (claims, pods) = (self.cluster.list_all(&list).await?, self.pod_names().await?);
-        let owned = claims.iter().filter(|claim| {
-            elements(&claim["metadata"]["ownerReferences"]).any(|owner| owner["uid"] == self.set.uid.as_str())
-        });
+        let claims = self.cluster.namespaced::<PersistentVolumeClaim>(&self.set.namespace).list().await?;
+        let pods = self.pod_names().await?;
+        let owned = claims.iter().filter(|claim| claim.is_owned_by(&self.set.uid));
         // The controller does not update orphaned PVCs.
-        let mounted =
-            owned.map(|claim| text(claim, "/metadata/name")).find(|name| pods.iter().any(|pod| name.ends_with(pod)));
+        let mounted = owned.map(Stored::name).find(|name| pods.iter().any(|pod| name.ends_with(pod)));
         Ok(mounted.map_or(StageProgress::Done, |name| {
             StageProgress::Waiting(format!("the StatefulSet still owns pvc/{name}"))
         }))
     }
 
     async fn replace(&self) -> Result<StageProgress, ClusterError> {
-        let mut found = self.cluster.read_optional(&self.address).await?;
-        if let Some(old) = found.as_ref().filter(|found| self.is_old(found) && !is_terminating(found)) {
+        let mut found = self.sets().find(self.set.name.as_str()).await?;
+        if let Some(old) = found.as_ref().filter(|found| self.is_old(found) && !found.is_terminating()) {
             self.require_unchanged(old).await?;
             self.validate(old).await?;
             self.orphan(old, RequestMode::Apply).await?;
@@ -159,10 +158,10 @@ impl Recreator<'_> {
             }
             last = Some(old);
             tokio::time::sleep(POLL_INTERVAL).await;
-            found = self.cluster.read_optional(&self.address).await?;
+            found = self.sets().find(self.set.name.as_str()).await?;
         }
         let old = match last {
-            Some(old) => old,
+            Some(old) => old.json().clone(),
             None => self.stored_manifest().await?,
         };
         match self.create(&with_volume(&old, &self.planned.volume), RequestMode::Apply).await {
@@ -176,7 +175,7 @@ impl Recreator<'_> {
     }
 
     /// Refuses to delete a StatefulSet that the plan could not bring back as it is.
-    async fn require_unchanged(&self, old: &Value) -> Result<(), ClusterError> {
+    async fn require_unchanged(&self, old: &Stored<StatefulSet>) -> Result<(), ClusterError> {
         require_observed(old)?;
         let comparable = |mut manifest: Value| {
             manifest["metadata"]["managedFields"] = Value::Null;
@@ -184,28 +183,29 @@ impl Recreator<'_> {
             manifest["spec"][POLICY]["whenDeleted"] = Value::Null;
             manifest
         };
-        let count = |path| old.pointer(path).and_then(Value::as_u64).unwrap_or_default();
         let is_unchanged = comparable(without_pod_template(old, &self.revision().await?))
             == comparable(self.planned.manifest.clone())
-            && old["status"]["updateRevision"] == self.planned.revision.name
-            && old["spec"][POLICY]["whenDeleted"] != "Delete"
-            && elements(&old["metadata"]["finalizers"]).next().is_none()
-            && count("/status/replicas") <= count("/spec/replicas");
+            && old.update_revision() == self.planned.revision.name
+            && !old.deletes_pvcs()
+            && old.finalizers().is_empty()
+            && old.pods() <= old.replicas();
         if is_unchanged { Ok(()) } else { Err(self.conflict("was changed by another user or controller")) }
     }
 
-    async fn validate(&self, old: &Value) -> Result<(), ClusterError> {
+    async fn validate(&self, old: &Stored<StatefulSet>) -> Result<(), ClusterError> {
         self.orphan(old, RequestMode::DryRun).await?;
-        match self.create(&with_volume(old, &self.planned.volume), RequestMode::DryRun).await {
+        match self.create(&with_volume(old.json(), &self.planned.volume), RequestMode::DryRun).await {
             Err(error) if error.is_quota_exceeded() => Ok(()),
             validated => validated,
         }
     }
 
-    async fn orphan(&self, old: &Value, mode: RequestMode) -> Result<(), ClusterError> {
-        let fields: &[&str] = if mode == RequestMode::Apply { &["uid", "resourceVersion"] } else { &["uid"] };
-        let options = json!({"propagationPolicy": "Orphan", "preconditions": pick(&old["metadata"], fields)});
-        self.cluster.delete(&self.address, self.set.uid.as_str(), &options, mode).await
+    async fn orphan(&self, old: &Stored<StatefulSet>, mode: RequestMode) -> Result<(), ClusterError> {
+        let mut options = json!({"propagationPolicy": "Orphan"});
+        if mode == RequestMode::Apply {
+            options["preconditions"] = json!({"resourceVersion": old.version()});
+        }
+        self.sets().with_mode(mode).delete_with(self.set.name.as_str(), self.set.uid.as_str(), options).await
     }
 
     /// Creates the StatefulSet, unless it exists. With `OnDelete`, nothing restarts if a webhook changes its pod template.
@@ -219,11 +219,7 @@ impl Recreator<'_> {
             new["metadata"]["annotations"][STRATEGY_ANNOTATION] = json!(like["spec"]["updateStrategy"].to_string());
             new["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
         }
-        match self
-            .cluster
-            .create_with_mode(&Address::new(APPS, &self.set.namespace, "statefulsets", None), &new, mode)
-            .await
-        {
+        match self.sets().with_mode(mode).create(&new).await {
             Ok(_) | Err(ClusterError::Conflict(_)) => Ok(()),
             Err(error) => Err(error),
         }
@@ -238,20 +234,18 @@ impl Recreator<'_> {
             let ordinal = pod.strip_prefix(&format!("{}-", self.set.name)).and_then(parse_ordinal);
             ordinal.is_some_and(|ordinal| ordinals.contains(&ordinal.into()))
         };
-        if elements(&revision["metadata"]["ownerReferences"]).next().is_some()
-            || !self.pod_names().await?.iter().all(is_kept)
-        {
+        if !revision.owners().is_empty() || !self.pod_names().await?.iter().all(is_kept) {
             return Err(self.conflict("in the journal does not match the orphaned pods: apply its own manifest"));
         }
         Ok(with_pod_template(&self.planned.manifest, &revision))
     }
 
     async fn restore(&self) -> Result<StageProgress, ClusterError> {
-        let found = self.cluster.read_object(&self.address).await?;
+        let found = self.sets().get(self.set.name.as_str()).await?;
         // It is restored already, or another user or controller has created it.
-        if annotation(&found, RECREATED_BY) != Some(&self.run.0) {
-            let [now, before] =
-                [&found, &self.planned.manifest].map(|set| set["spec"]["replicas"].as_u64().unwrap_or(1));
+        if found.annotation(RECREATED_BY) != Some(&self.run.0) {
+            let (now, before) =
+                (i64::from(found.replicas()), self.planned.manifest["spec"]["replicas"].as_i64().unwrap_or(1));
             if now < before && !self.is_old(&found) {
                 let command = kubectl(
                     "scale statefulset {} --replicas {} -n {}",
@@ -268,20 +262,25 @@ impl Recreator<'_> {
         if old["spec"][POLICY]["whenDeleted"] == "Delete" {
             patch["spec"][POLICY] = json!({"whenDeleted": "Delete"});
         }
-        let is_held = is_on_delete(&found) && !is_on_delete(old) && !self.is_old(&found);
+        let is_held = found.is_on_delete() && !is_on_delete(old) && !self.is_old(&found);
         // With another revision the hold stays, and `rollout` ends it.
-        let stays_held = is_held && found["status"]["updateRevision"] != self.planned.revision.name;
+        let stays_held = is_held && found.update_revision() != self.planned.revision.name;
         if is_held && !stays_held {
             patch["spec"]["updateStrategy"] = old["spec"]["updateStrategy"].clone();
         }
         if !stays_held && !is_on_delete(old) {
             patch["metadata"]["annotations"][STRATEGY_ANNOTATION] = Value::Null;
         }
-        let found = self.patch(&found, patch).await?;
+        let found = self.sets().patch_unchanged(&found, patch).await?;
         // Last: this program would manage any field that it changed afterwards, and server-side apply would conflict with it.
-        let metadata = json!({"annotations": {RECREATED_BY: null}, "managedFields": managers(old, &found, stays_held)});
-        self.patch(&found, json!({"metadata": metadata})).await.map(|_| StageProgress::Done)
+        let metadata =
+            json!({"annotations": {RECREATED_BY: null}, "managedFields": managers(old, found.json(), stays_held)});
+        self.sets().patch_unchanged(&found, json!({"metadata": metadata})).await.map(|_| StageProgress::Done)
     }
+}
+
+fn is_on_delete(manifest: &Value) -> bool {
+    manifest["spec"]["updateStrategy"]["type"] == "OnDelete"
 }
 
 /// The field managers of the old StatefulSet, and the others that have written the new one.
@@ -300,25 +299,21 @@ fn managers(old: &Value, new: &Value, stays_held: bool) -> Vec<Value> {
     entries
 }
 
-/// Removes a field of the object at a JSON pointer, and returns its value.
-pub(super) fn remove(object: &mut Value, pointer: &str, field: &str) -> Option<Value> {
-    object.pointer_mut(pointer)?.as_object_mut()?.remove(field)
-}
-
 /// Parses an annotation in which a tool such as kubectl keeps the manifest that it has applied.
-fn embedded_manifest(annotation: &Value) -> Option<Value> {
-    serde_json::from_str(annotation.as_str()?).ok().filter(|manifest: &Value| manifest["spec"].is_object())
+fn embedded_manifest(annotation: Option<&str>) -> Option<Value> {
+    serde_json::from_str(annotation?).ok().filter(|manifest: &Value| manifest["spec"].is_object())
 }
 
 /// The manifest for a journal. An annotation is `true` if the revision has the same value, and an object if it is a manifest itself.
-fn without_pod_template(set: &Value, revision: &Value) -> Value {
+fn without_pod_template(set: &Stored<StatefulSet>, revision: &Stored<ControllerRevision>) -> Value {
+    let set = set.json();
     let metadata = pick(&set["metadata"], &["labels", "annotations", "ownerReferences", "managedFields"]);
     let mut manifest = json!({"metadata": metadata, "spec": set["spec"]});
     remove(&mut manifest, "/spec", "template");
     for (key, value) in manifest["metadata"]["annotations"].as_object_mut().into_iter().flatten() {
-        if revision["metadata"]["annotations"][key] == *value {
+        if revision.annotation(key) == value.as_str() {
             *value = json!(true);
-        } else if let Some(mut embedded) = embedded_manifest(value) {
+        } else if let Some(mut embedded) = embedded_manifest(value.as_str()) {
             remove(&mut embedded, "/spec", "template");
             *value = embedded;
         }
@@ -327,13 +322,13 @@ fn without_pod_template(set: &Value, revision: &Value) -> Value {
 }
 
 /// The inverse of [`without_pod_template`].
-fn with_pod_template(manifest: &Value, revision: &Value) -> Value {
+fn with_pod_template(manifest: &Value, revision: &Stored<ControllerRevision>) -> Value {
     let mut set = manifest.clone();
     set["spec"]["template"] = template_of(revision).unwrap_or_default();
     for (key, value) in set["metadata"]["annotations"].as_object_mut().into_iter().flatten() {
-        let copy = &revision["metadata"]["annotations"][key];
+        let copy = revision.annotation(key);
         if value.is_boolean() {
-            *value = copy.clone();
+            *value = json!(copy);
         } else if let Some(spec) = value.get_mut("spec").and_then(Value::as_object_mut) {
             spec.extend(pick(&embedded_manifest(copy).unwrap_or_default()["spec"], &["template"]));
             *value = json!(value.to_string());
@@ -354,7 +349,7 @@ fn with_volume(set: &Value, volume: &VolumeChange) -> Value {
             set_class(template, class);
         }
     }
-    if let Some(applied) = embedded_manifest(&set["metadata"]["annotations"][LAST_APPLIED]) {
+    if let Some(applied) = embedded_manifest(set["metadata"]["annotations"][LAST_APPLIED].as_str()) {
         set["metadata"]["annotations"][LAST_APPLIED] = json!(with_volume(&applied, volume).to_string());
     }
     set

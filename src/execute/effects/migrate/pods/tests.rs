@@ -51,6 +51,7 @@ fn the_writer_needs_the_resources_and_host_ports_of_all_containers_of_the_member
         "initContainers": [{"name": "restore", "resources": cpu("3")}, {"name": "proxy", "restartPolicy": "Always", "resources": cpu("2")}],
     }});
     let spec = &build_for_pod(&template, Some(&member), Relabelling::Harmless, Side::Writer)["spec"];
+    let text = |object: &Value, path| object.pointer(path).and_then(Value::as_str).unwrap_or_default().to_owned();
     let requests = |kind: &str| -> Vec<String> {
         elements(&spec[kind])
             .map(|one| format!("{} {}", text(one, "/name"), text(one, "/resources/requests/cpu")))

@@ -1,40 +1,99 @@
-//! Changes the addresses of a Service without selector.
+//! Routes clients to another member: by the selector of a Service, by a label of the pods, or by the addresses of a Service without selector.
 
+use k8s_openapi::Metadata;
+use k8s_openapi::api::core::v1::{Endpoints, Pod, Service};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::write::RequestMode;
-use super::{Address, Cluster, ClusterError};
-use crate::model::{AddressList, AddressListKind, Namespace};
+use crate::cluster::{Api, Cluster, ClusterError, RequestMode};
+use crate::model::{AddressList, AddressListKind, Namespace, WRITES_ANNOTATION};
 use crate::plan::{EndpointTarget, ObjectRef};
 
-impl Cluster {
-    /// Replaces the first listed address of `from` by that of `to`.
-    ///
-    /// # Errors
-    /// [`ClusterError::Conflict`] if another user or controller changed it in the meantime.
-    pub(crate) async fn replace_endpoint(
-        &self,
-        namespace: &Namespace,
-        list: &AddressList,
-        (from, to): (&[&EndpointTarget], &EndpointTarget),
-        mode: RequestMode,
-    ) -> Result<(), ClusterError> {
-        let (root, resource) = match list.kind {
-            AddressListKind::Endpoints => ("/api/v1", "endpoints"),
-            AddressListKind::EndpointSlice => ("/apis/discovery.k8s.io/v1", "endpointslices"),
-        };
-        let address = Address::new(root, namespace, resource, Some(&list.name));
-        let found =
-            self.read_same_object(&address, &ObjectRef { name: list.name.clone(), uid: list.uid.clone() }).await?;
-        // Replacing `to` by itself makes a repetition harmless.
-        let changes = from.iter().chain([&to]).find_map(|from| replace_address_patch(&found, list.kind, from, to));
-        let changes =
-            changes.ok_or_else(|| ClusterError::Conflict(format!("{list} no longer lists the planned address")))?;
-        self.patch_json(&address, &changes, mode).await.map(|_| ())
+/// Changes one label in the selector of a Service, if it selects a member of the same StatefulSet: `kubectl apply` resets the selector to
+/// the member in the manifest.
+pub(in crate::execute) async fn set_selector(
+    cluster: &Cluster,
+    namespace: &Namespace,
+    service: &ObjectRef,
+    key: &str,
+    (from, to): (&str, &str),
+    mode: RequestMode,
+) -> Result<(), ClusterError> {
+    let services = cluster.namespaced::<Service>(namespace).with_mode(mode);
+    let found = services.get_same(&service.name, &service.uid).await?;
+    let selected = found.spec.as_ref().and_then(|spec| spec.selector.as_ref()?.get(key)).map(String::as_str);
+    if selected == Some(to) {
+        return Ok(());
+    }
+    let set = |pod: &str| pod.rsplit_once('-').map(|(set, _)| set.to_owned());
+    if selected.is_none_or(|selected| ![set(from), set(to)].contains(&set(selected))) {
+        return Err(changed_error(&format!("{key} of services/{}", service.name), selected, Some(from)));
+    }
+    let patch = json!({"metadata": {"annotations": {WRITES_ANNOTATION: "true"}}, "spec": {"selector": {key: to}}});
+    services.patch_unchanged(&found, patch).await.map(drop)
+}
+
+/// Changes a label of a pod, if it has the value `from`. `None` stands for a label that is not set.
+pub(in crate::execute) async fn set_label(
+    cluster: &Cluster,
+    namespace: &Namespace,
+    pod: &ObjectRef,
+    key: &str,
+    (from, to): (Option<&str>, Option<&str>),
+    mode: RequestMode,
+) -> Result<(), ClusterError> {
+    let pods = cluster.namespaced::<Pod>(namespace).with_mode(mode);
+    let found = pods.get_same(&pod.name, &pod.uid).await?;
+    match found.label(key) {
+        value if value == to => Ok(()),
+        value if value == from => {
+            pods.patch_unchanged(&found, json!({"metadata": {"labels": {key: to}}})).await.map(drop)
+        }
+        value => Err(changed_error(&format!("{key} of pods/{}", pod.name), value, from)),
     }
 }
 
-/// The JSON patch that replaces one address by another; `None` if the old one is not listed.
+fn changed_error(label: &str, found: Option<&str>, planned: Option<&str>) -> ClusterError {
+    let [found, planned] =
+        [found, planned].map(|value| value.map_or_else(|| "not set".to_owned(), |value| format!("\"{value}\"")));
+    ClusterError::Conflict(format!("{label} is {found}, not {planned}: another user or controller changed it"))
+}
+
+/// Replaces the first listed address of `from` by that of `to`.
+pub(in crate::execute) async fn replace_endpoint(
+    cluster: &Cluster,
+    namespace: &Namespace,
+    list: &AddressList,
+    targets: (&[&EndpointTarget], &EndpointTarget),
+    mode: RequestMode,
+) -> Result<(), ClusterError> {
+    match list.kind {
+        AddressListKind::Endpoints => {
+            replace_in(cluster.namespaced::<Endpoints>(namespace).with_mode(mode), list, targets).await
+        }
+        AddressListKind::EndpointSlice => {
+            replace_in(cluster.namespaced::<EndpointSlice>(namespace).with_mode(mode), list, targets).await
+        }
+    }
+}
+
+async fn replace_in<K: Metadata<Ty = ObjectMeta> + DeserializeOwned>(
+    lists: Api<'_, K>,
+    list: &AddressList,
+    (from, to): (&[&EndpointTarget], &EndpointTarget),
+) -> Result<(), ClusterError> {
+    let found = lists.get_same(&list.name, &list.uid).await?;
+    // Replacing `to` by itself makes a repetition harmless.
+    let changes = from.iter().chain([&to]).find_map(|from| replace_address_patch(found.json(), list.kind, from, to));
+    let changes =
+        changes.ok_or_else(|| ClusterError::Conflict(format!("{list} no longer lists the planned address")))?;
+    lists.patch_json(&list.name, &changes).await.map(drop)
+}
+
+/// The JSON patch that replaces one address by another; `None` if the old one is not listed. It searches the JSON, because a
+/// JSON patch consists of its paths.
 fn replace_address_patch(
     object: &Value,
     kind: AddressListKind,

@@ -10,13 +10,15 @@ use kubectl_stateful_mover::request::{
     Extent, ManifestRequest, PassKind, ReceiveRequest, STREAMS, SendRequest, VERSION, WRITE_SECONDS,
 };
 use serde::Serialize;
-use serde_json::Value;
+
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::pods::{Side, VOLUMES_DIR, WORK_DIR};
-use super::{FinalCopy, RelocationContext};
-use crate::cluster::{Cluster, ClusterError, Stopwatch};
+use super::{FinalCopy, Migration};
+use crate::cluster::{ClusterError, Command, Stopwatch};
+use crate::execute::SendError;
+use crate::execute::effects::network_policies;
 use crate::model::{Answer, Measure, PodName, Probe};
 use crate::phrase::{bytes, list};
 use crate::plan::RelocatedClaim;
@@ -36,21 +38,6 @@ const FIXED_DOWNTIME: Duration = Duration::from_secs(10);
 /// A pass that takes more than this share of an earlier one counts as not shorter.
 const CONVERGENCE_RATIO: f64 = 0.9;
 
-/// Why a copy failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum CopyError {
-    /// Trying again would not help.
-    Refused(String),
-    /// Trying again may help, for example after a lost connection.
-    Retryable(String),
-}
-
-impl From<ClusterError> for CopyError {
-    fn from(error: ClusterError) -> Self {
-        if error.is_outcome_unknown() { Self::Retryable(error.to_string()) } else { Self::Refused(error.to_string()) }
-    }
-}
-
 /// One job of the two movers on one volume.
 #[derive(Clone, Copy)]
 struct Session<'a> {
@@ -68,14 +55,12 @@ impl Session<'_> {
 }
 
 /// The copy of the volumes of one member.
-pub(crate) struct VolumeCopy<'a> {
-    pub(crate) cluster: &'a Cluster,
-    /// The migration.
-    pub(crate) context: RelocationContext<'a>,
+pub(in crate::execute) struct VolumeCopy<'a> {
+    pub(in crate::execute) migration: Migration<'a>,
     /// The mover programs for the source and the target node.
-    pub(crate) programs: [Vec<u8>; 2],
+    pub(in crate::execute) programs: [Vec<u8>; 2],
     /// Reports the progress and what remains.
-    pub(crate) on_progress: &'a dyn Fn(String, Option<Measure>),
+    pub(in crate::execute) on_progress: &'a dyn Fn(String, Option<Measure>),
 }
 
 impl VolumeCopy<'_> {
@@ -83,14 +68,14 @@ impl VolumeCopy<'_> {
     ///
     /// # Errors
     /// If copying fails, or the data changes faster than it is copied.
-    pub(crate) async fn copy_live(&self) -> Result<(), CopyError> {
+    pub(in crate::execute) async fn copy_live(&self) -> Result<(), SendError> {
         self.install_movers().await?;
-        let max_downtime = Duration::from_secs(self.context.relocation.max_downtime_seconds);
+        let max_downtime = Duration::from_secs(self.migration.relocation.max_downtime_seconds);
         let mut durations: Vec<Duration> = Vec::new();
         loop {
             let started = Instant::now();
             let pass = durations.len() + 1;
-            for relocated in &self.context.relocation.claims {
+            for relocated in &self.migration.relocation.claims {
                 // From the second pass on, the work is that of the final pass, so that its duration is known.
                 let verify = if pass > 1 { self.extent() } else { Extent::Unverified };
                 let description = &format!("pass {pass}");
@@ -117,11 +102,11 @@ impl VolumeCopy<'_> {
                 && third.as_secs_f64() > first.as_secs_f64() * CONVERGENCE_RATIO
                 && second.as_secs_f64() > first.as_secs_f64() * CONVERGENCE_RATIO
             {
-                return Err(CopyError::Refused(format!(
+                return Err(SendError::Refused(format!(
                     "the volume changes as fast as it is copied: a pass takes {} s, so {} would be down for \
                      about {} s, more than {} s (--max-downtime); it is still running and was not interrupted",
                     third.as_secs(),
-                    self.context.relocation.member,
+                    self.migration.relocation.member,
                     predicted.as_secs(),
                     max_downtime.as_secs()
                 )));
@@ -133,13 +118,13 @@ impl VolumeCopy<'_> {
     ///
     /// # Errors
     /// If copying fails, or something still writes to a volume.
-    pub(crate) async fn copy_final(&self) -> Result<FinalCopy, CopyError> {
+    pub(in crate::execute) async fn copy_final(&self) -> Result<FinalCopy, SendError> {
         let started = Stopwatch::start();
         self.install_movers().await?;
         let session =
             Session { pass: PassKind::Final, verify: self.extent(), description: "final pass", ..Session::LIVE };
         let mut fingerprints = Vec::new();
-        for relocated in &self.context.relocation.claims {
+        for relocated in &self.migration.relocation.claims {
             let sent = self.run_session(relocated, session).await;
             fingerprints.push((relocated, self.keep_copy_if_unreadable(relocated, sent).await?.fingerprint));
         }
@@ -151,11 +136,11 @@ impl VolumeCopy<'_> {
                 return Err(SessionError::Mover(FaultKind::Changing, why).into());
             }
         }
-        Ok(self.cluster.record_final_copy(&self.context, started).await?)
+        Ok(self.migration.record_final_copy(started).await?)
     }
 
     fn extent(&self) -> Extent {
-        if self.context.relocation.verify_all { Extent::Full } else { Extent::Unverified }
+        if self.migration.relocation.verify_all { Extent::Full } else { Extent::Unverified }
     }
 
     /// If the disk of an old volume fails, the copy may be the better one of the two.
@@ -163,10 +148,10 @@ impl VolumeCopy<'_> {
         &self,
         relocated: &RelocatedClaim,
         sent: Result<Outcome, SessionError>,
-    ) -> Result<Outcome, CopyError> {
+    ) -> Result<Outcome, SendError> {
         let Err(SessionError::Mover(FaultKind::Unreadable, why)) = sent else { return Ok(sent?) };
-        let (relocation, copies) = (self.context.relocation, self.cluster.retain_copies(&self.context).await?);
-        Err(CopyError::Refused(format!(
+        let (relocation, copies) = (self.migration.relocation, self.migration.retain_copies().await?);
+        Err(SendError::Refused(format!(
             "pv/{} on {} has a read error ({why}); the data that was copied so far is kept on {} on {}",
             relocated.volume.name,
             relocation.source.node.name,
@@ -190,13 +175,13 @@ impl VolumeCopy<'_> {
         Ok(found)
     }
 
-    async fn install_movers(&self) -> Result<(), CopyError> {
+    async fn install_movers(&self) -> Result<(), SendError> {
         for (side, program) in [Side::Reader, Side::Writer].into_iter().zip(&self.programs) {
-            let (pod, file) = (PodName(side.pod(self.context.relocation)), mover_path(program));
-            let namespace = &self.context.workload.namespace;
+            let (pod, file) = (PodName(side.pod(self.migration.relocation)), mover_path(program));
+            let namespace = &self.migration.workload.namespace;
             let stop_and_test = format!("{}; test -x {file}", stop_movers_script(WORK_DIR));
             if let Answer::Ended { exit_code: 0, .. } =
-                self.cluster.exec(namespace, &pod, &self.shell(&stop_and_test), INSTALL_TIMEOUT).await
+                self.migration.cluster.exec(namespace, &pod, &self.shell(&stop_and_test), INSTALL_TIMEOUT).await
             {
                 continue;
             }
@@ -206,21 +191,23 @@ impl VolumeCopy<'_> {
             let install_script = format!(
                 "new={file}.$$; head -c {size} >$new && [ $(wc -c <$new) -eq {size} ] && chmod 755 $new && mv $new {file}"
             );
+            let install = self.shell(&install_script);
             match self
+                .migration
                 .cluster
-                .exec_with_input(namespace, &pod, &self.shell(&install_script), program, INSTALL_TIMEOUT)
+                .exec_with_input(&Command::probe(namespace, &pod, &install), program, INSTALL_TIMEOUT)
                 .await
             {
                 Answer::Ended { exit_code: 0, .. } => {}
                 Answer::Ended { exit_code, stderr, .. } => {
                     let why = stderr.lines().next().unwrap_or("no error output").to_owned();
-                    return Err(CopyError::Refused(format!(
+                    return Err(SendError::Refused(format!(
                         "cannot install the mover in {pod} ({exit_code}: {why}): its image needs `sh`, `head`, `wc`, `chmod` \
                          and `mv`; pass another one with --helper-image"
                     )));
                 }
                 Answer::Failed(why) => {
-                    return Err(CopyError::Retryable(format!("cannot install the mover in {pod}: {why}")));
+                    return Err(SendError::OutcomeUnknown(format!("cannot install the mover in {pod}: {why}")));
                 }
             }
         }
@@ -232,7 +219,7 @@ impl VolumeCopy<'_> {
     }
 
     fn command(&self, argv: Vec<String>) -> Probe {
-        Probe { id: "mover", container: self.context.relocation.container.clone(), argv }
+        Probe { id: "mover", container: self.migration.relocation.container.clone(), argv }
     }
 
     /// Runs one job. If the movers cannot connect, the error names the `NetworkPolicies` that may block them.
@@ -240,8 +227,9 @@ impl VolumeCopy<'_> {
         (self.on_progress)(format!("{}: listing the files of {}", session.description, relocated.claim.name), None);
         match self.run_mover_pair(relocated, session).await {
             Err(SessionError::Mover(FaultKind::Connection, why)) => {
-                let network_policy_hint = self.cluster.network_policy_hint(&self.context).await;
-                Err(SessionError::Mover(FaultKind::Connection, why + &network_policy_hint))
+                let Migration { cluster, workload, .. } = self.migration;
+                let hint = network_policies::hint_for_copy_pods(cluster, &workload.namespace).await;
+                Err(SessionError::Mover(FaultKind::Connection, why + &hint))
             }
             outcome => outcome,
         }
@@ -288,7 +276,7 @@ impl VolumeCopy<'_> {
                 verify,
                 streams: STREAMS,
                 write_seconds: WRITE_SECONDS,
-                bytes_per_second: self.context.relocation.bytes_per_second,
+                bytes_per_second: self.migration.relocation.bytes_per_second,
             };
             let mut outcome = None;
             self.run(Side::Reader, reader, work, &send, |event| match event {
@@ -328,10 +316,9 @@ impl VolumeCopy<'_> {
     }
 
     async fn address_of(&self, side: Side) -> Result<IpAddr, SessionError> {
-        let name = side.pod(self.context.relocation);
-        let address = self.context.pod_address(Some(&name));
-        let pod = self.cluster.read_object(&address).await.map_err(SessionError::Cluster)?;
-        let ip = pod.pointer("/status/podIP").and_then(Value::as_str).and_then(|ip| ip.parse().ok());
+        let name = side.pod(self.migration.relocation);
+        let pod = self.migration.pods().get(&name).await.map_err(SessionError::Cluster)?;
+        let ip = pod.status.as_ref().and_then(|status| status.pod_ip.as_ref()?.parse().ok());
         ip.ok_or_else(|| SessionError::Lost(format!("{name} has no IP address")))
     }
 
@@ -344,18 +331,18 @@ impl VolumeCopy<'_> {
         request: &impl Serialize,
         mut on_line: impl FnMut(&Event),
     ) -> Result<(), SessionError> {
-        let pod = PodName(side.pod(self.context.relocation));
+        let pod = PodName(side.pod(self.migration.relocation));
         let request = serde_json::to_string(request).map_err(|error| SessionError::Lost(error.to_string()))? + "\n";
         let probe = self.command(vec![mover_path(program), work.to_owned()]);
+        let command = Command::probe(&self.migration.workload.namespace, &pod, &probe);
         let (mut failed, mut unparsed) = (None, None);
         let ended = self
+            .migration
             .cluster
-            .exec_streaming(&self.context.workload.namespace, &pod, &probe, request.as_bytes(), |line| {
-                match serde_json::from_str(line) {
-                    Ok(Event::Failed { kind, message }) => failed = Some(SessionError::Mover(kind, message)),
-                    Ok(event) => on_line(&event),
-                    Err(_) => unparsed = Some(line.to_owned()),
-                }
+            .exec_streaming(&command, request.as_bytes(), |line| match serde_json::from_str(line) {
+                Ok(Event::Failed { kind, message }) => failed = Some(SessionError::Mover(kind, message)),
+                Ok(event) => on_line(&event),
+                Err(_) => unparsed = Some(line.to_owned()),
             })
             .await;
         match (ended, failed, unparsed) {
@@ -392,16 +379,16 @@ enum SessionError {
     Lost(String),
 }
 
-impl From<SessionError> for CopyError {
+impl From<SessionError> for SendError {
     fn from(failed: SessionError) -> Self {
         match failed {
             SessionError::Cluster(error) => error.into(),
-            SessionError::Lost(why) => Self::Retryable(why),
+            SessionError::Lost(why) => Self::OutcomeUnknown(why),
             SessionError::Mover(FaultKind::Changing, why) => {
                 Self::Refused(format!("something still writes to the volume after its pod has ended: {why}"))
             }
             SessionError::Mover(FaultKind::Busy | FaultKind::Connection | FaultKind::Protocol | FaultKind::Io, why) => {
-                Self::Retryable(why)
+                Self::OutcomeUnknown(why)
             }
             SessionError::Mover(
                 FaultKind::Request
@@ -418,4 +405,15 @@ impl From<SessionError> for CopyError {
 }
 
 #[cfg(all(test, target_os = "linux"))]
-mod tests;
+mod tests {
+    #[test]
+    fn a_mover_that_still_runs_is_killed() {
+        let directory = tempfile::tempdir().unwrap();
+        let script = format!(
+            "set -e; cp $(command -v sleep) mover-1; ./mover-1 5 & until [ /proc/$!/exe -ef mover-1 ]; do kill -0 $!; done; {}; wait $!",
+            super::stop_movers_script(".")
+        );
+        let output = std::process::Command::new("sh").args(["-c", &script]).current_dir(&directory).output().unwrap();
+        assert_eq!(output.status.code(), Some(128 + 9), "{output:?}");
+    }
+}

@@ -3,10 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use serde_json::{Value, json};
 
-use super::pod_template::{self, COMMON_FIELDS, configuration_volume, elements, pick, security_context};
-use super::{Address, Cluster, ClusterError};
+use super::pod_template::{self, COMMON_FIELDS, configuration_volume, security_context};
+use super::{elements, pick, statefulset};
+use crate::cluster::{Cluster, ClusterError, Stored};
 use crate::model::{HELPER_LABEL, copy_claim_name};
 use crate::plan::{HelperPod, RunId, WorkloadRef};
 
@@ -23,66 +25,62 @@ const OPERATION_ANNOTATION: &str = "kubectl-stateful.io/operation";
 
 /// The state of a helper pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum HelperState {
+pub(in crate::execute) enum HelperState {
     /// It does not run yet, with the reason.
     Starting(String),
-    /// It runs.
     Running,
-    /// It has succeeded.
     Succeeded,
 }
 
-impl Cluster {
-    /// Creates a helper pod, unless this run has done so already. One that failed, or that belongs to another step, is deleted first.
-    ///
-    /// # Errors
-    /// If it cannot be created, or a PVC is not the planned one.
-    pub(crate) async fn create_helper_pod(
-        &self,
-        workload: &WorkloadRef,
-        run: &RunId,
-        helper: &HelperPod,
-        argv: &[String],
-    ) -> Result<HelperState, ClusterError> {
-        if let Some(pod) = self.read_helper_pod(workload, &helper.name).await? {
-            // The input may be a secret, and a forged journal may have started a pod with a script that prints it.
-            let has_operation = pod["metadata"]["annotations"][OPERATION_ANNOTATION] == helper.operation.to_string();
-            if let Some(state) = state(&pod).filter(|_| has_operation && owning_run(&pod) == Some(run.0.as_str())) {
-                return Ok(state);
-            }
-            self.delete_helper_pod(workload, &helper.name).await?;
-            return Ok(HelperState::Starting("the old helper pod is terminating".to_owned()));
+/// Creates a helper pod, unless this run has done so already. One that failed, or that belongs to another step, is deleted first.
+///
+/// # Errors
+/// If it cannot be created, or a PVC is not the planned one.
+pub(in crate::execute) async fn create(
+    cluster: &Cluster,
+    workload: &WorkloadRef,
+    run: &RunId,
+    helper: &HelperPod,
+    argv: &[String],
+) -> Result<HelperState, ClusterError> {
+    if let Some(pod) = find(cluster, workload, &helper.name).await? {
+        // The input may be a secret, and a forged journal may have started a pod with a script that prints it.
+        let has_operation = pod.annotation(OPERATION_ANNOTATION) == Some(&helper.operation.to_string());
+        if let Some(state) = state(&pod).filter(|_| has_operation && pod.label(HELPER_LABEL) == Some(run.0.as_str())) {
+            return Ok(state);
         }
-        for claim in &helper.claims {
-            let address = Address::new("/api/v1", &workload.namespace, "persistentvolumeclaims", Some(&claim.name));
-            self.read_same_object(&address, claim).await?;
-        }
-        let set = self.read_statefulset(workload).await?;
-        let pod = manifest(&set, helper, argv, run).map_err(ClusterError::Malformed)?;
-        self.create_object(&Address::new("/api/v1", &workload.namespace, "pods", None), &pod).await?;
-        Ok(HelperState::Starting("the helper pod is starting".to_owned()))
+        delete(cluster, workload, &helper.name).await?;
+        return Ok(HelperState::Starting("the old helper pod is terminating".to_owned()));
     }
+    for claim in &helper.claims {
+        cluster.namespaced::<PersistentVolumeClaim>(&workload.namespace).get_same(&claim.name, &claim.uid).await?;
+    }
+    let set = statefulset::read(cluster, workload).await?;
+    let pod = manifest(set.json(), helper, argv, run).map_err(ClusterError::Malformed)?;
+    cluster.namespaced::<Pod>(&workload.namespace).create(&pod).await?;
+    Ok(HelperState::Starting("the helper pod is starting".to_owned()))
+}
 
-    /// Deletes a helper pod of any run. A missing pod is not an error.
-    ///
-    /// # Errors
-    /// If it cannot be deleted, or the pod is not a helper pod.
-    pub(crate) async fn delete_helper_pod(&self, workload: &WorkloadRef, name: &str) -> Result<(), ClusterError> {
-        let Some(pod) = self.read_helper_pod(workload, name).await? else { return Ok(()) };
-        let uid = pod.pointer("/metadata/uid").and_then(Value::as_str).unwrap_or_default();
-        let address = Address::new("/api/v1", &workload.namespace, "pods", Some(name));
-        self.delete_object(&address, uid).await
-    }
+/// Deletes a helper pod of any run. A missing pod is not an error.
+///
+/// # Errors
+/// If it cannot be deleted, or the pod is not a helper pod.
+pub(in crate::execute) async fn delete(
+    cluster: &Cluster,
+    workload: &WorkloadRef,
+    name: &str,
+) -> Result<(), ClusterError> {
+    let Some(pod) = find(cluster, workload, name).await? else { return Ok(()) };
+    cluster.namespaced::<Pod>(&workload.namespace).delete(name, pod.uid()).await
+}
 
-    /// Reads a helper pod; `None` if there is none.
-    async fn read_helper_pod(&self, workload: &WorkloadRef, name: &str) -> Result<Option<Value>, ClusterError> {
-        let address = Address::new("/api/v1", &workload.namespace, "pods", Some(name));
-        let pod = self.read_optional(&address).await?;
-        if pod.as_ref().is_some_and(|pod| owning_run(pod).is_none()) {
-            return Err(ClusterError::Conflict(format!("pod/{name} exists and is not a helper pod")));
-        }
-        Ok(pod)
+/// Reads a helper pod; `None` if there is none.
+async fn find(cluster: &Cluster, workload: &WorkloadRef, name: &str) -> Result<Option<Stored<Pod>>, ClusterError> {
+    let pod = cluster.namespaced::<Pod>(&workload.namespace).find(name).await?;
+    if pod.as_ref().is_some_and(|pod| pod.label(HELPER_LABEL).is_none()) {
+        return Err(ClusterError::Conflict(format!("pod/{name} exists and is not a helper pod")));
     }
+    Ok(pod)
 }
 
 /// The labels of a helper pod: none of the StatefulSet, so that no Service and no PDB selects it.
@@ -92,22 +90,16 @@ pub(super) fn labels(run: &RunId) -> BTreeMap<String, String> {
         .into()
 }
 
-fn owning_run(pod: &Value) -> Option<&str> {
-    pod.pointer("/metadata/labels")?.get(HELPER_LABEL)?.as_str()
-}
-
 /// The state of a helper pod; `None` if it failed.
-fn state(pod: &Value) -> Option<HelperState> {
-    let text = |path: &str| pod.pointer(path).and_then(Value::as_str);
-    match text("/status/phase") {
-        Some("Failed") => None,
-        Some("Running") => Some(HelperState::Running),
-        Some("Succeeded") => Some(HelperState::Succeeded),
-        phase => {
-            let reason = text("/status/containerStatuses/0/state/waiting/reason").or(phase).unwrap_or("Pending");
-            Some(HelperState::Starting(format!("the helper pod is starting ({reason})")))
-        }
-    }
+fn state(pod: &Stored<Pod>) -> Option<HelperState> {
+    let reason = match pod.phase() {
+        "Failed" => return None,
+        "Running" => return Some(HelperState::Running),
+        "Succeeded" => return Some(HelperState::Succeeded),
+        "" => pod.waiting_reason().unwrap_or("Pending"),
+        phase => pod.waiting_reason().unwrap_or(phase),
+    };
+    Some(HelperState::Starting(format!("the helper pod is starting ({reason})")))
 }
 
 /// Makes the manifest from the StatefulSet as the server returns it: same image, user, environment and data, but the command `argv`. The
@@ -166,7 +158,7 @@ mod tests {
 
     #[test]
     fn a_failed_helper_pod_is_created_again_and_a_succeeded_one_is_not() {
-        let phase = |phase: &str| state(&json!({"status": {"phase": phase}}));
+        let phase = |phase: &str| state(&Stored::decode(json!({"status": {"phase": phase}})).unwrap());
         assert_eq!(
             (phase("Failed"), phase("Running"), phase("Succeeded")),
             (None, Some(HelperState::Running), Some(HelperState::Succeeded))
@@ -174,7 +166,7 @@ mod tests {
         let waiting = json!({"status": {"phase": "Pending", "containerStatuses": [
             {"state": {"waiting": {"reason": "ImagePullBackOff"}}}]}});
         assert_eq!(
-            state(&waiting),
+            state(&Stored::decode(waiting).unwrap()),
             Some(HelperState::Starting("the helper pod is starting (ImagePullBackOff)".to_owned()))
         );
     }

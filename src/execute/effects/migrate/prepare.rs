@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use k8s_openapi::api::core::v1::Pod;
+use serde_json::json;
 
+use super::Migration;
 use super::copy::stop_movers_script;
 use super::pods::{Blueprint, Relabelling, Side, VOLUMES_DIR, WORK_DIR};
 use super::volumes::COPIED_ANNOTATION;
-use super::{RelocationContext, StageProgress, annotation, is_terminating, scheduling_failure, text};
-use crate::cluster::{Cluster, ClusterError, RequestMode};
+use crate::cluster::{ClusterError, Pv, Stored};
+use crate::execute::effects::{StageProgress, statefulset};
 use crate::model::{Answer, PodName, Probe, Script};
 use crate::phrase::few;
 use crate::plan::RelocatedClaim;
@@ -32,98 +34,94 @@ fn is_below_limit_range(error: &str) -> bool {
     error.contains("minimum") && error.contains("usage per") || error.contains("max limit to request ratio")
 }
 
-impl Cluster {
+impl Migration<'_> {
     /// Creates the new volumes and the copy pods. Done when the pods run, and the new volumes are protected from deletion and have only
     /// data of this run.
-    pub(super) async fn prepare(&self, context: &RelocationContext<'_>) -> Result<StageProgress, ClusterError> {
+    pub(super) async fn prepare(&self) -> Result<StageProgress, ClusterError> {
         let (mut awaited, mut terminating) = (None, None);
         let mut old_claims = Vec::new();
-        for relocated in &context.relocation.claims {
-            let old = self.old_claim(context, relocated).await?;
-            terminating = terminating.or(is_terminating(&old).then_some(&relocated.claim.name));
-            awaited = awaited.or(self.ensure_copy_claim(context, relocated, &old).await?);
+        for relocated in &self.relocation.claims {
+            let old = self.old_claim(relocated).await?;
+            terminating = terminating.or(old.is_terminating().then_some(&relocated.claim.name));
+            awaited = awaited.or(self.ensure_copy_claim(relocated, &old).await?);
             old_claims.push(old);
         }
         if let Some(name) = terminating
-            && !self.is_running(context, Side::Reader).await?
+            && !self.is_running(Side::Reader).await?
         {
             return Err(ClusterError::Conflict(format!("pvc/{name} is terminating: no pod can mount it")));
         }
         // Without a copy, the pod on the target node only reserves capacity for the member, and proves that it can be scheduled there.
-        let sides = if context.relocation.empty { &[Side::Writer][..] } else { &[Side::Writer, Side::Reader] };
+        let sides = if self.relocation.empty { &[Side::Writer][..] } else { &[Side::Writer, Side::Reader] };
         for &side in sides {
-            if let Some(why) = self.ensure_copy_pod(context, side).await? {
+            if let Some(why) = self.ensure_copy_pod(side).await? {
                 return Ok(StageProgress::Waiting(awaited.unwrap_or(why)));
             }
         }
-        for (relocated, old) in context.relocation.claims.iter().zip(&old_claims) {
-            let volume = self.protect_new_volume(context, relocated, old).await?;
-            if annotation(&volume, COPIED_ANNOTATION).is_none() {
-                complete!(self.require_empty(context, relocated, &volume));
+        for (relocated, old) in self.relocation.claims.iter().zip(&old_claims) {
+            let volume = self.protect_new_volume(relocated, old).await?;
+            if volume.annotation(COPIED_ANNOTATION).is_none() {
+                complete!(self.require_empty(relocated, &volume));
             }
         }
         Ok(StageProgress::Done)
     }
 
     /// Creates one of the copy pods, unless it exists. Returns why it does not run yet.
-    pub(super) async fn ensure_copy_pod(
-        &self,
-        context: &RelocationContext<'_>,
-        side: Side,
-    ) -> Result<Option<String>, ClusterError> {
-        let name = side.pod(context.relocation);
-        let Some(pod) = self.read_optional(&context.pod_address(Some(&name))).await? else {
-            let (set, member) = (self.read_statefulset(context.workload).await?, self.member_pod(context).await?);
-            let relabelling = self.relabelling(context, member.as_ref().filter(|_| side == Side::Reader)).await;
+    pub(super) async fn ensure_copy_pod(&self, side: Side) -> Result<Option<String>, ClusterError> {
+        let name = side.pod(self.relocation);
+        let Some(pod) = self.pods().find(&name).await? else {
+            let (set, member) = (statefulset::read(self.cluster, self.workload).await?, self.member_pod().await?);
+            let relabelling = self.relabelling(member.as_ref().filter(|_| side == Side::Reader)).await;
             let blueprint = Blueprint {
-                set: &set,
-                member: member.as_ref(),
-                relocation: context.relocation,
-                run: context.run,
+                set: set.json(),
+                member: member.as_ref().map(Stored::json),
+                relocation: self.relocation,
+                run: self.run,
                 relabelling,
             };
             let mut manifest = blueprint.manifest(side).map_err(ClusterError::Malformed)?;
-            match self.create_object(&context.pod_address(None), &manifest).await {
+            match self.pods().create(&manifest).await {
                 Err(error) if is_below_limit_range(&error.to_string()) => {
                     manifest["spec"]["containers"][0]["resources"] =
                         blueprint.member_resources().map_err(ClusterError::Malformed)?;
-                    self.create_object(&context.pod_address(None), &manifest).await?
+                    self.pods().create(&manifest).await?
                 }
                 created => created?,
             };
             return Ok(Some(format!("{name} is starting")));
         };
-        context.require_owned(&pod, &format!("pod/{name}"))?;
-        let state =
-            |path: &str| pod.pointer(&format!("/status/containerStatuses/0/state/{path}")).and_then(Value::as_str);
-        match text(&pod, "/status/phase") {
-            _ if is_terminating(&pod) => Ok(Some(format!("{name} is terminating"))),
+        self.require_owned(&pod, &format!("pod/{name}"))?;
+        let ended = pod.first_container_state().and_then(|state| state.terminated.as_ref());
+        match pod.phase() {
+            _ if pod.is_terminating() => Ok(Some(format!("{name} is terminating"))),
             "Running" => Ok(None),
             // A new pod would fail in the same way.
-            "Failed" if state("terminated/reason") == Some("StartError") => Err(ClusterError::Conflict(format!(
-                "{name} does not start: its image has no shell; pass another one with --helper-image ({})",
-                state("terminated/message").unwrap_or_default()
-            ))),
+            "Failed" if ended.and_then(|end| end.reason.as_deref()) == Some("StartError") => {
+                Err(ClusterError::Conflict(format!(
+                    "{name} does not start: its image has no shell; pass another one with --helper-image ({})",
+                    ended.and_then(|end| end.message.as_deref()).unwrap_or_default()
+                )))
+            }
             "Failed" | "Succeeded" => {
-                self.delete_object(&context.pod_address(Some(&name)), text(&pod, "/metadata/uid")).await?;
+                self.pods().delete(&name, pod.uid()).await?;
                 Ok(Some(format!("{name} has ended and is being recreated")))
             }
             _ => Ok(Some(format!(
                 "{name} is starting ({})",
-                scheduling_failure(&pod).or(state("waiting/reason")).unwrap_or("Pending")
+                pod.scheduling_failure().or(pod.waiting_reason()).unwrap_or("Pending")
             ))),
         }
     }
 
     /// Finds out how the reader can mount the volumes without locking the running member out of them.
-    async fn relabelling(&self, context: &RelocationContext<'_>, member: Option<&Value>) -> Relabelling {
-        if member.is_none_or(|pod| pod["status"]["phase"] != "Running") {
+    async fn relabelling(&self, member: Option<&Stored<Pod>>) -> Relabelling {
+        if member.is_none_or(|pod| pod.phase() != "Running") {
             return Relabelling::Harmless;
         }
         match self
             .run_in(
-                context,
-                context.relocation.member.clone(),
+                self.relocation.member.clone(),
                 ["cat", "/proc/self/attr/current"].map(str::to_owned).to_vec(),
                 COMMAND_TIMEOUT,
             )
@@ -141,44 +139,27 @@ impl Cluster {
         }
     }
 
-    async fn run_in(
-        &self,
-        context: &RelocationContext<'_>,
-        pod: PodName,
-        argv: Vec<String>,
-        timeout: Duration,
-    ) -> Answer {
-        let probe = Probe { id: "migration", container: context.relocation.container.clone(), argv };
-        self.exec(&context.workload.namespace, &pod, &probe, timeout).await
+    async fn run_in(&self, pod: PodName, argv: Vec<String>, timeout: Duration) -> Answer {
+        let probe = Probe { id: "migration", container: self.relocation.container.clone(), argv };
+        self.cluster.exec(&self.workload.namespace, &pod, &probe, timeout).await
     }
 
     /// Runs a script in the writer, with the directory of a new volume as `$1`.
-    async fn run_on_volume(
-        &self,
-        context: &RelocationContext<'_>,
-        relocated: &RelocatedClaim,
-        script: &str,
-        timeout: Duration,
-    ) -> Answer {
+    async fn run_on_volume(&self, relocated: &RelocatedClaim, script: &str, timeout: Duration) -> Answer {
         let argv = Script::argv(script, &[&format!("{VOLUMES_DIR}/{}", relocated.template)]);
-        self.run_in(context, PodName(context.relocation.writer_pod()), argv, timeout).await
+        self.run_in(PodName(self.relocation.writer_pod()), argv, timeout).await
     }
 
     /// Refuses a new volume that is not empty, as a static PV may be: the first pass would delete its files.
-    async fn require_empty(
-        &self,
-        context: &RelocationContext<'_>,
-        relocated: &RelocatedClaim,
-        volume: &Value,
-    ) -> Result<StageProgress, ClusterError> {
-        let name = format!("pv/{}, the new volume of {},", text(volume, "/metadata/name"), relocated.claim.name);
-        match self.run_on_volume(context, relocated, &for_each_entry(r#"echo "/$f""#), COMMAND_TIMEOUT).await {
+    async fn require_empty(&self, relocated: &RelocatedClaim, volume: &Pv) -> Result<StageProgress, ClusterError> {
+        let name = format!("pv/{}, the new volume of {},", volume.name(), relocated.claim.name);
+        match self.run_on_volume(relocated, &for_each_entry(r#"echo "/$f""#), COMMAND_TIMEOUT).await {
             Answer::Ended { exit_code: 0, stdout, .. } if stdout.is_empty() => {
                 self.patch_volume(volume, json!({"metadata": {"annotations": {COPIED_ANNOTATION: "true"}}})).await?;
                 Ok(StageProgress::Done)
             }
             Answer::Ended { exit_code: 0, stdout, .. } => {
-                self.retain_foreign_data(context, volume).await?;
+                self.retain_foreign_data(volume).await?;
                 let entries = few(&stdout.lines().collect::<Vec<_>>());
                 Err(ClusterError::Conflict(format!("{name} is not empty: it contains {entries}")))
             }
@@ -192,81 +173,63 @@ impl Cluster {
     /// Deletes the copy from a new volume that was empty before. If the writer cannot do that, the volume stays marked as a copy.
     pub(super) async fn erase_copy(
         &self,
-        context: &RelocationContext<'_>,
         relocated: &RelocatedClaim,
-        volume: &Value,
+        volume: &Pv,
     ) -> Result<StageProgress, ClusterError> {
-        if !self.is_running(context, Side::Writer).await? {
+        if !self.is_running(Side::Writer).await? {
             return Ok(StageProgress::Done);
         }
         let erase = format!("{}\n{}", stop_movers_script(WORK_DIR), for_each_entry(r#"rm -rf -- "$f" || exit 1"#));
-        match self.run_on_volume(context, relocated, &erase, ERASE_TIMEOUT).await {
+        match self.run_on_volume(relocated, &erase, ERASE_TIMEOUT).await {
             Answer::Ended { exit_code: 0, .. } => {
                 self.patch_volume(volume, json!({"metadata": {"annotations": {COPIED_ANNOTATION: null}}})).await?;
                 Ok(StageProgress::Done)
             }
             Answer::Ended { .. } => Ok(StageProgress::Done),
             Answer::Failed(why) => {
-                Ok(StageProgress::Waiting(format!("erasing the copy on pv/{}: {why}", text(volume, "/metadata/name"))))
+                Ok(StageProgress::Waiting(format!("erasing the copy on pv/{}: {why}", volume.name())))
             }
         }
     }
 
-    async fn copy_pod(&self, context: &RelocationContext<'_>, side: Side) -> Result<Option<Value>, ClusterError> {
-        let name = side.pod(context.relocation);
-        let pod = self.read_optional(&context.pod_address(Some(&name))).await?;
-        Ok(pod.filter(|pod| context.owns(pod)))
+    async fn copy_pod(&self, side: Side) -> Result<Option<Stored<Pod>>, ClusterError> {
+        let name = side.pod(self.relocation);
+        let pod = self.pods().find(&name).await?;
+        Ok(pod.filter(|pod| self.owns(pod)))
     }
 
     /// Whether a copy pod runs and is not terminating.
-    pub(super) async fn is_running(&self, context: &RelocationContext<'_>, side: Side) -> Result<bool, ClusterError> {
-        Ok(self
-            .copy_pod(context, side)
-            .await?
-            .is_some_and(|pod| pod["status"]["phase"] == "Running" && !is_terminating(&pod)))
+    pub(super) async fn is_running(&self, side: Side) -> Result<bool, ClusterError> {
+        Ok(self.copy_pod(side).await?.is_some_and(|pod| pod.is_running()))
     }
 
     /// Deletes a copy pod without waiting for its kubelet.
-    pub(super) async fn force_delete_copy_pod(
-        &self,
-        context: &RelocationContext<'_>,
-        side: Side,
-    ) -> Result<(), ClusterError> {
-        let Some(pod) = self.copy_pod(context, side).await? else { return Ok(()) };
-        self.force_delete_pod(context, &pod).await
+    pub(super) async fn force_delete_copy_pod(&self, side: Side) -> Result<(), ClusterError> {
+        let Some(pod) = self.copy_pod(side).await? else { return Ok(()) };
+        self.force_delete_pod(&pod).await
     }
 
-    pub(super) async fn force_delete_pod(
-        &self,
-        context: &RelocationContext<'_>,
-        pod: &Value,
-    ) -> Result<(), ClusterError> {
-        let address = context.pod_address(Some(text(pod, "/metadata/name")));
-        self.delete(&address, text(pod, "/metadata/uid"), &json!({"gracePeriodSeconds": 0}), RequestMode::Apply).await
+    pub(super) async fn force_delete_pod(&self, pod: &Stored<Pod>) -> Result<(), ClusterError> {
+        self.pods().delete_with(pod.name(), pod.uid(), json!({"gracePeriodSeconds": 0})).await
     }
 
     /// Deletes the writer and the PVCs with which the new volumes were created. Done when they no longer exist.
-    pub(super) async fn delete_writer(&self, context: &RelocationContext<'_>) -> Result<StageProgress, ClusterError> {
-        let writer = context.relocation.writer_pod();
-        let mut objects =
-            vec![(self.copy_pod(context, Side::Writer).await?, context.pod_address(Some(&writer)), writer)];
-        for relocated in &context.relocation.claims {
-            let name = relocated.copy_claim_name();
-            objects.push((
-                self.copy_claim(context, relocated).await?,
-                context.claim_address(Some(&name)),
-                format!("pvc/{name}"),
-            ));
+    pub(super) async fn delete_writer(&self) -> Result<StageProgress, ClusterError> {
+        let (writer, mut claims) = (self.copy_pod(Side::Writer).await?, Vec::new());
+        for relocated in &self.relocation.claims {
+            claims.extend(self.copy_claim(relocated).await?);
         }
-        let mut terminating = None;
-        for (object, address, name) in objects {
-            let Some(object) = object else { continue };
-            if !is_terminating(&object) {
-                self.delete_object(&address, text(&object, "/metadata/uid")).await?;
-            }
-            terminating.get_or_insert(StageProgress::Waiting(format!("{name} is terminating")));
+        if let Some(pod) = writer.as_ref().filter(|pod| !pod.is_terminating()) {
+            self.pods().delete(pod.name(), pod.uid()).await?;
         }
-        Ok(terminating.unwrap_or(StageProgress::Done))
+        for claim in claims.iter().filter(|claim| !claim.is_terminating()) {
+            self.claims().delete(claim.name(), claim.uid()).await?;
+        }
+        Ok(match (writer, claims.first()) {
+            (Some(pod), _) => StageProgress::Waiting(format!("{} is terminating", pod.name())),
+            (None, Some(claim)) => StageProgress::Waiting(format!("pvc/{} is terminating", claim.name())),
+            (None, None) => StageProgress::Done,
+        })
     }
 }
 

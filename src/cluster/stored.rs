@@ -1,0 +1,219 @@
+//! Objects as the API server has returned them, and short names for their nested, optional fields.
+
+use std::collections::BTreeMap;
+use std::ops::Deref;
+
+use k8s_openapi::Metadata;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{
+    ConfigMap, ContainerState, Node, ObjectReference, PersistentVolume, PersistentVolumeClaim, Pod, PodCondition, Taint,
+};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::model::Uid;
+use crate::wire::parse_bytes;
+
+pub(crate) type Pv = Stored<PersistentVolume>;
+pub(crate) type Pvc = Stored<PersistentVolumeClaim>;
+
+/// An object in two forms. Decisions read the typed one, to which it dereferences. Methods that return `&str` return an empty one for a
+/// missing field, as the API does.
+#[derive(Clone, Default)]
+pub(crate) struct Stored<K> {
+    typed: Box<K>,
+    json: Value,
+}
+
+impl<K> Deref for Stored<K> {
+    type Target = K;
+
+    fn deref(&self) -> &K {
+        &self.typed
+    }
+}
+
+impl<K: DeserializeOwned> Stored<K> {
+    /// `None` if the object does not match the schema of its kind.
+    pub(crate) fn decode(json: Value) -> Option<Self> {
+        Some(Self { typed: Box::new(K::deserialize(&json).ok()?), json })
+    }
+
+    /// The form from which parts are copied into a patch or a new object: the typed one lacks the fields of newer Kubernetes versions.
+    pub(crate) fn json(&self) -> &Value {
+        &self.json
+    }
+}
+
+impl<K: Metadata<Ty = ObjectMeta>> Stored<K> {
+    pub(crate) fn name(&self) -> &str {
+        self.metadata().name.as_deref().unwrap_or_default()
+    }
+
+    pub(crate) fn uid(&self) -> &str {
+        self.metadata().uid.as_deref().unwrap_or_default()
+    }
+
+    pub(crate) fn version(&self) -> &str {
+        self.metadata().resource_version.as_deref().unwrap_or_default()
+    }
+
+    pub(crate) fn label(&self, key: &str) -> Option<&str> {
+        self.metadata().labels.as_ref()?.get(key).map(String::as_str)
+    }
+
+    pub(crate) fn annotation(&self, key: &str) -> Option<&str> {
+        self.metadata().annotations.as_ref()?.get(key).map(String::as_str)
+    }
+
+    pub(crate) fn is_terminating(&self) -> bool {
+        self.metadata().deletion_timestamp.is_some()
+    }
+
+    pub(crate) fn finalizers(&self) -> &[String] {
+        self.metadata().finalizers.as_deref().unwrap_or_default()
+    }
+
+    pub(crate) fn owners(&self) -> &[OwnerReference] {
+        self.metadata().owner_references.as_deref().unwrap_or_default()
+    }
+
+    pub(crate) fn is_owned_by(&self, uid: &Uid) -> bool {
+        self.owners().iter().any(|owner| owner.uid == uid.as_str())
+    }
+}
+
+impl Stored<StatefulSet> {
+    pub(crate) fn replicas(&self) -> i32 {
+        self.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(1)
+    }
+
+    pub(crate) fn first_ordinal(&self) -> i32 {
+        self.spec.as_ref().and_then(|spec| spec.ordinals.as_ref()?.start).unwrap_or(0)
+    }
+
+    pub(crate) fn is_on_delete(&self) -> bool {
+        self.spec.as_ref().and_then(|spec| spec.update_strategy.as_ref()?.type_.as_deref()) == Some("OnDelete")
+    }
+
+    /// Whether its PVCs are deleted together with it.
+    pub(crate) fn deletes_pvcs(&self) -> bool {
+        let policy = self.spec.as_ref().and_then(|spec| spec.persistent_volume_claim_retention_policy.as_ref());
+        policy.and_then(|policy| policy.when_deleted.as_deref()) == Some("Delete")
+    }
+
+    pub(crate) fn update_revision(&self) -> &str {
+        self.status.as_ref().and_then(|status| status.update_revision.as_deref()).unwrap_or_default()
+    }
+
+    /// The number of pods that exist.
+    pub(crate) fn pods(&self) -> i32 {
+        self.status.as_ref().map_or(0, |status| status.replicas)
+    }
+}
+
+impl Stored<Pod> {
+    pub(crate) fn phase(&self) -> &str {
+        self.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or_default()
+    }
+
+    /// Whether it runs and is not terminating.
+    pub(crate) fn is_running(&self) -> bool {
+        self.phase() == "Running" && !self.is_terminating()
+    }
+
+    /// `None` until it is scheduled.
+    pub(crate) fn node(&self) -> Option<&str> {
+        self.spec.as_ref()?.node_name.as_deref()
+    }
+
+    pub(crate) fn conditions(&self) -> &[PodCondition] {
+        self.status.as_ref().and_then(|status| status.conditions.as_deref()).unwrap_or_default()
+    }
+
+    /// The scheduler's reason for not scheduling it.
+    pub(crate) fn scheduling_failure(&self) -> Option<&str> {
+        self.conditions().iter().find(|one| one.type_ == "PodScheduled" && one.status == "False")?.message.as_deref()
+    }
+
+    pub(crate) fn first_container_state(&self) -> Option<&ContainerState> {
+        self.status.as_ref()?.container_statuses.as_ref()?.first()?.state.as_ref()
+    }
+
+    /// Why its first container has not started: `ImagePullBackOff`.
+    pub(crate) fn waiting_reason(&self) -> Option<&str> {
+        self.first_container_state()?.waiting.as_ref()?.reason.as_deref()
+    }
+}
+
+impl Pvc {
+    pub(crate) fn phase(&self) -> &str {
+        self.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or_default()
+    }
+
+    pub(crate) fn volume_name(&self) -> &str {
+        self.spec.as_ref().and_then(|spec| spec.volume_name.as_deref()).unwrap_or_default()
+    }
+
+    pub(crate) fn class(&self) -> &str {
+        self.spec.as_ref().and_then(|spec| spec.storage_class_name.as_deref()).unwrap_or_default()
+    }
+
+    pub(crate) fn requested_bytes(&self) -> Option<u64> {
+        storage_bytes(self.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?)
+    }
+}
+
+impl Pv {
+    pub(crate) fn phase(&self) -> &str {
+        self.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or_default()
+    }
+
+    pub(crate) fn reclaim_policy(&self) -> Option<&str> {
+        self.spec.as_ref()?.persistent_volume_reclaim_policy.as_deref()
+    }
+
+    pub(crate) fn claim_ref(&self) -> Option<&ObjectReference> {
+        self.spec.as_ref()?.claim_ref.as_ref()
+    }
+
+    pub(crate) fn claim_uid(&self) -> &str {
+        self.claim_ref().and_then(|claim| claim.uid.as_deref()).unwrap_or_default()
+    }
+
+    /// Whether it waits for a PVC of a certain name.
+    pub(crate) fn is_reserved(&self) -> bool {
+        self.claim_ref().is_some() && self.claim_uid().is_empty()
+    }
+
+    pub(crate) fn capacity_bytes(&self) -> Option<u64> {
+        storage_bytes(self.spec.as_ref()?.capacity.as_ref()?)
+    }
+}
+
+fn storage_bytes(resources: &BTreeMap<String, Quantity>) -> Option<u64> {
+    parse_bytes(&resources.get("storage")?.0)
+}
+
+impl Stored<Node> {
+    pub(crate) fn is_ready(&self) -> bool {
+        let mut conditions = self.status.iter().flat_map(|status| status.conditions.iter().flatten());
+        conditions.any(|one| one.type_ == "Ready" && one.status == "True")
+    }
+
+    pub(crate) fn is_cordoned(&self) -> bool {
+        self.spec.as_ref().and_then(|spec| spec.unschedulable) == Some(true)
+    }
+
+    pub(crate) fn taints(&self) -> &[Taint] {
+        self.spec.as_ref().and_then(|spec| spec.taints.as_deref()).unwrap_or_default()
+    }
+}
+
+impl Stored<ConfigMap> {
+    pub(crate) fn value(&self, key: &str) -> &str {
+        self.data.as_ref().and_then(|data| data.get(key)).map_or("", String::as_str)
+    }
+}

@@ -1,0 +1,167 @@
+//! The stages of a migration with copied volumes. Each stage first detects its progress, so it can be repeated after a crash.
+
+mod copy;
+mod nodes;
+mod pods;
+mod prepare;
+mod retained;
+mod swap;
+mod volumes;
+
+use k8s_openapi::Metadata;
+use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+
+use super::StageProgress;
+use crate::cluster::{Api, Cluster, ClusterError, RequestMode, Stored};
+use crate::model::{HELPER_LABEL, RetainedData, Rule};
+use crate::phrase::kubectl;
+use crate::plan::{Plan, Relocation, RunId, Stage, WorkloadRef};
+pub(in crate::execute) use copy::VolumeCopy;
+use pods::Side;
+pub(in crate::execute) use retained::delete_volume;
+use swap::Direction;
+pub(in crate::execute) use swap::FinalCopy;
+pub(super) use volumes::replacement_claim;
+
+/// A migration and the run that it belongs to.
+#[derive(Clone, Copy)]
+pub(in crate::execute) struct Migration<'a> {
+    pub(in crate::execute) cluster: &'a Cluster,
+    pub(in crate::execute) workload: &'a WorkloadRef,
+    /// The run that has created the temporary objects.
+    pub(in crate::execute) run: &'a RunId,
+    /// The plan of that run, or of its undo.
+    pub(in crate::execute) plan: &'a Plan,
+    /// The member, its nodes and its volumes.
+    pub(in crate::execute) relocation: &'a Relocation,
+    /// The final pass that this process has made.
+    pub(in crate::execute) final_copy: Option<&'a FinalCopy>,
+}
+
+impl Migration<'_> {
+    /// Refuses an object that has the name of a temporary object, but was not created by this run.
+    fn require_owned(&self, object: &Stored<impl Metadata<Ty = ObjectMeta>>, name: &str) -> Result<(), ClusterError> {
+        if self.owns(object) {
+            return Ok(());
+        }
+        Err(ClusterError::Conflict(match object.label(HELPER_LABEL) {
+            None => format!("{name} exists and was not created by this program: it is not changed"),
+            Some(run) => format!(
+                "{name} belongs to run {run}; if that run was abandoned, delete it with `{}`",
+                kubectl("delete {} -n {}", &[&name, &self.workload.namespace])
+            ),
+        }))
+    }
+
+    fn owns(&self, object: &Stored<impl Metadata<Ty = ObjectMeta>>) -> bool {
+        object.label(HELPER_LABEL) == Some(&self.run.0)
+    }
+
+    fn is_undo(&self) -> bool {
+        *self.run != self.plan.id
+    }
+
+    fn pods(&self) -> Api<'_, Pod> {
+        self.cluster.namespaced(&self.workload.namespace)
+    }
+
+    fn claims(&self) -> Api<'_, PersistentVolumeClaim> {
+        self.cluster.namespaced(&self.workload.namespace)
+    }
+
+    fn volumes(&self) -> Api<'_, PersistentVolume> {
+        self.cluster.cluster_scoped()
+    }
+
+    fn nodes(&self) -> Api<'_, Node> {
+        self.cluster.cluster_scoped()
+    }
+
+    /// Does the next part of a stage. For the stages that copy data, it only makes sure that the copy pods run.
+    ///
+    /// # Errors
+    /// If this fails, or another user or controller changed the objects.
+    pub(in crate::execute) async fn advance(&self, stage: Stage) -> Result<StageProgress, ClusterError> {
+        let relocation = self.relocation;
+        if self.is_undo() {
+            // Before every stage: another user may have deleted a PVC while the undo was interrupted.
+            complete!(self.rebind_claims(Direction::ToOld));
+        }
+        match stage {
+            Stage::Protect => self.protect().await?,
+            Stage::Unprotect => self.unprotect().await?,
+            Stage::Prepare => {
+                complete!(self.prepare());
+                self.validate_swap().await?;
+            }
+            Stage::Copy | Stage::Finish => complete!(self.prepare()),
+            Stage::Discard => complete!(self.discard()),
+            Stage::Cordon => self.cordon_source().await?,
+            Stage::AllowReturn => complete!(self.allow_return()),
+            Stage::BlockNode => {
+                // The copy may have taken days, and this is the last step before the eviction.
+                complete!(self.prepare());
+                self.validate_swap().await?;
+                if relocation.gated
+                    && self.inherited_gate().await?.is_none()
+                    && let Some(why) = self.ensure_copy_pod(Side::Gate).await?
+                {
+                    return Ok(StageProgress::Waiting(why));
+                }
+                self.set_relocation_taint(&relocation.source, true, RequestMode::Apply).await?;
+            }
+            Stage::UnblockNode => {
+                self.open_gate().await?;
+                for node in [&relocation.source, &relocation.target] {
+                    self.set_relocation_taint(node, false, RequestMode::Apply).await?;
+                }
+            }
+            Stage::Reserve => complete!(self.reserve()),
+            Stage::Swap => {
+                complete!(self.commit_copy());
+                complete!(self.rebind_claims(Direction::ToNew));
+                if let Some(gate) = self.inherited_gate().await? {
+                    self.force_delete_pod(&gate).await?;
+                }
+                self.open_gate().await?;
+                complete!(self.admit_member());
+            }
+            Stage::SwapBack => {}
+            Stage::AwaitMember => {
+                // Another user may have deleted a PVC while the run was interrupted.
+                complete!(self.rebind_claims(Direction::ToNew));
+                self.retain_old_volumes(RetainedData::Unique).await?;
+            }
+            Stage::Finalize => {
+                complete!(self.rebind_claims(Direction::ToNew));
+                let may_lack_data = self.relocation.may_have_diverged
+                    || self.plan.accepts(Rule::Diverged)
+                    || self.plan.accepts(Rule::OwnWrites);
+                let data = if may_lack_data { RetainedData::Unique } else { RetainedData::Superseded };
+                self.retain_old_volumes(data).await?;
+                self.finalize().await?;
+                self.keep_cordon().await?;
+            }
+        }
+        Ok(StageProgress::Done)
+    }
+
+    /// The gate pod of an abandoned migration, if the member is rebuilt. It may fence a former primary, so it stays until that has new volumes.
+    async fn inherited_gate(&self) -> Result<Option<Stored<Pod>>, ClusterError> {
+        if !self.relocation.empty {
+            return Ok(None);
+        }
+        let gate = self.pods().find(&Side::Gate.pod(self.relocation)).await?;
+        Ok(gate.filter(|pod| pod.label(HELPER_LABEL).is_some() && !self.owns(pod) && pod.is_running()))
+    }
+
+    /// Deletes the pod that keeps the member unscheduled.
+    async fn open_gate(&self) -> Result<(), ClusterError> {
+        if self.relocation.gated { self.force_delete_copy_pod(Side::Gate).await } else { Ok(()) }
+    }
+
+    async fn member_pod(&self) -> Result<Option<Stored<Pod>>, ClusterError> {
+        self.pods().find(self.relocation.member.as_str()).await
+    }
+}

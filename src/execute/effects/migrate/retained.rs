@@ -1,0 +1,275 @@
+//! Decides which volumes are deleted and which are retained after a migration or its undo.
+//!
+//! A volume that the member uses, or has used, is deleted only by `migrate --finish`.
+
+use k8s_openapi::api::core::v1::{PersistentVolume, VolumeNodeAffinity};
+use serde_json::{Value, json};
+
+use super::Migration;
+use super::pods::Side;
+use super::volumes::{
+    BOUND_BY_CONTROLLER, CLAIM_ANNOTATION, COPIED_ANNOTATION, SELECTED_NODE, STATIC_ANNOTATION, deleted_error,
+    has_provisioner, replacement_claim,
+};
+use crate::cluster::{Cluster, ClusterError, Pv, Pvc, RequestMode};
+use crate::execute::effects::StageProgress;
+use crate::model::{
+    HELPER_LABEL, RETAINED_DATA_LABEL, RETAINED_LABEL, RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL, retained_for,
+};
+use crate::plan::{ObjectRef, RelocatedClaim};
+
+/// The patch that removes all marks of this program from a PV, and sets its reclaim policy.
+fn without_marks(policy: &str) -> Value {
+    json!({
+        "metadata": {
+            "labels": {HELPER_LABEL: null, SWAPPED_LABEL: null, RETAINED_LABEL: null, RETAINED_DATA_LABEL: null, SUCCESSOR_LABEL: null},
+            "annotations": {CLAIM_ANNOTATION: null, COPIED_ANNOTATION: null, STATIC_ANNOTATION: null},
+        },
+        "spec": {"persistentVolumeReclaimPolicy": policy},
+    })
+}
+
+impl Migration<'_> {
+    /// Protects the old volumes from deletion, and records their PVCs on them, so that an undo can create these again.
+    pub(super) async fn protect(&self) -> Result<(), ClusterError> {
+        for relocated in &self.relocation.claims {
+            let name = &relocated.volume.name;
+            let volume = self.old_volume(relocated).await?.ok_or_else(|| deleted_error(&format!("pv/{name}")))?;
+            let manifest = replacement_claim(&self.old_claim(relocated).await?, Some(name)).to_string();
+            // The volume may have the marks of an earlier rebuild, or have been bound again after it was retained.
+            let mut patch = without_marks("Retain");
+            patch["metadata"]["annotations"][CLAIM_ANNOTATION] = json!(manifest);
+            self.patch_volume(&volume, patch).await?;
+        }
+        Ok(())
+    }
+
+    /// Restores the reclaim policy of the old volumes that the member uses. The others are retained: no PVC protects their data.
+    pub(super) async fn unprotect(&self) -> Result<(), ClusterError> {
+        for relocated in &self.relocation.claims {
+            let Some(volume) = self.old_volume(relocated).await? else { continue };
+            if self.is_in_use(relocated, &volume).await? {
+                self.patch_volume(&volume, without_marks(&relocated.policy)).await?;
+            } else if volume.is_reserved() {
+                // The member runs with a terminating PVC, and its next one gets this volume.
+                self.patch_volume(&volume, without_marks("Retain")).await?;
+            } else {
+                self.retain(&volume, RetainedData::Unique).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps a PV that the member no longer uses, until `migrate --finish`. It no longer belongs to this run.
+    pub(super) async fn retain(&self, volume: &Pv, data: RetainedData) -> Result<(), ClusterError> {
+        let mut patch = self.retained_labels(data);
+        patch["metadata"]["labels"][HELPER_LABEL] = Value::Null;
+        patch["metadata"]["labels"][SWAPPED_LABEL] = Value::Null;
+        patch["spec"] = json!({"persistentVolumeReclaimPolicy": "Retain"});
+        if volume.is_reserved() {
+            patch["spec"]["claimRef"] = json!({"uid": "released"});
+        }
+        self.patch_volume(volume, patch).await
+    }
+
+    /// Labels a new volume so that an undo does not delete the files that it had before the run.
+    pub(super) async fn retain_foreign_data(&self, volume: &Pv) -> Result<(), ClusterError> {
+        self.patch_volume(volume, self.retained_labels(RetainedData::Unique)).await
+    }
+
+    /// Labels the new volumes so that an undo retains them, because an old one cannot be read completely. Returns their names.
+    pub(super) async fn retain_copies(&self) -> Result<Vec<String>, ClusterError> {
+        let mut names = Vec::new();
+        for volume in self.new_volumes().await? {
+            self.patch_volume(&volume, self.retained_labels(RetainedData::Rescued)).await?;
+            names.push(format!("pv/{}", volume.name()));
+        }
+        Ok(names)
+    }
+
+    /// Labels the old volumes as retained.
+    pub(super) async fn retain_old_volumes(&self, data: RetainedData) -> Result<(), ClusterError> {
+        for relocated in &self.relocation.claims {
+            if let Some(old) = self.old_volume(relocated).await? {
+                self.retain(&old, data).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives the new volumes the reclaim policy of the old ones.
+    pub(super) async fn finalize(&self) -> Result<(), ClusterError> {
+        for relocated in &self.relocation.claims {
+            let Some(volume) = self.new_volume(relocated).await? else { continue };
+            if let Some(old) = self.old_volume(relocated).await? {
+                self.patch_volume(&old, json!({"metadata": {"labels": {SUCCESSOR_LABEL: volume.uid()}}})).await?;
+            }
+            let mut policy = "Retain";
+            if self.is_in_use(relocated, &volume).await? {
+                // Data that was retained stays retained, whatever policy a static PV had before.
+                let of_static = volume.annotation(STATIC_ANNOTATION).filter(|_| relocated.new_policy() != "Retain");
+                policy = of_static.unwrap_or(relocated.new_policy());
+                let patch = json!({"metadata": {
+                    "uid": volume.claim_uid(), "annotations": {SELECTED_NODE: self.relocation.target.node.name},
+                }});
+                self.claims().patch(&relocated.claim.name, &patch).await?;
+            }
+            // After a rebuild, `undo` can still return to the old volume while that is kept, and needs the marks to find the new one.
+            if self.relocation.empty {
+                set_reclaim_policy(self.cluster, &volume, policy).await?;
+            } else {
+                self.patch_volume(&volume, without_marks(policy)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes the copy pods and the temporary PVCs, and disposes of the new volumes.
+    pub(super) async fn discard(&self) -> Result<StageProgress, ClusterError> {
+        let target = &self.relocation.target;
+        self.set_relocation_taint(target, false, RequestMode::Apply).await?;
+        self.force_delete_copy_pod(Side::Reader).await?;
+        // Nothing can be deleted on a node that is down, and the undo must not wait for it.
+        let is_target_ready = self.is_node_ready(&target.node.name).await?;
+        for relocated in &self.relocation.claims {
+            let Some(volume) = self.adopt_new_volume(relocated).await? else { continue };
+            let is_static_copy =
+                [STATIC_ANNOTATION, COPIED_ANNOTATION].iter().all(|key| volume.annotation(key).is_some());
+            if is_static_copy && is_target_ready && self.reason_to_retain(relocated, &volume).await?.is_none() {
+                complete!(self.erase_copy(relocated, &volume));
+            }
+        }
+        if !is_target_ready {
+            self.force_delete_copy_pod(Side::Writer).await?;
+        }
+        complete!(self.delete_writer());
+        for relocated in &self.relocation.claims {
+            let Some(volume) = self.new_volume(relocated).await? else { continue };
+            let has_copy = volume.annotation(COPIED_ANNOTATION).is_some();
+            match (volume.annotation(STATIC_ANNOTATION), self.reason_to_retain(relocated, &volume).await?) {
+                (Some(policy), _) if !has_copy => self.return_static_volume(&volume, policy).await?,
+                (_, Some(data)) => self.retain(&volume, data).await?,
+                (None, None) if is_target_ready && volume.phase() != "Failed" => {
+                    return self.delete_copy(&volume).await;
+                }
+                (_, None) => self.retain(&volume, RetainedData::Copy).await?,
+            }
+        }
+        Ok(StageProgress::Done)
+    }
+
+    /// Finds the new volume, even if the run stopped before it was labelled: a static PV must not be reclaimed with the temporary PVC.
+    async fn adopt_new_volume(&self, relocated: &RelocatedClaim) -> Result<Option<Pv>, ClusterError> {
+        if let Some(volume) = self.new_volume(relocated).await? {
+            return Ok(Some(volume));
+        }
+        if self.copy_claim(relocated).await?.is_none_or(|claim| claim.phase() != "Bound") {
+            return Ok(None);
+        }
+        // The old PVC may be gone, and only its name is needed to find the volume again.
+        let old = Pvc::decode(json!({"metadata": {"name": relocated.claim.name}})).unwrap_or_default();
+        self.protect_new_volume(relocated, &old).await.map(Some)
+    }
+
+    /// Returns what a new volume may have that the volume of the member lacks.
+    async fn reason_to_retain(
+        &self,
+        relocated: &RelocatedClaim,
+        volume: &Pv,
+    ) -> Result<Option<RetainedData>, ClusterError> {
+        if volume.label(SWAPPED_LABEL).is_some()
+            || volume.label(RETAINED_DATA_LABEL) == Some(RetainedData::Unique.word())
+        {
+            return Ok(Some(RetainedData::Unique));
+        }
+        // Some provisioners name the directory after the PVC, so it may be that of a PV that an earlier run has retained.
+        if volume_with_same_data(self.cluster, volume).await?.is_some() {
+            return Ok(Some(RetainedData::Unique));
+        }
+        // A PV stays `Bound` when its node fails.
+        if volume.label(RETAINED_LABEL).is_some() || !self.is_node_ready(&self.relocation.source.node.name).await? {
+            return Ok(Some(RetainedData::Rescued));
+        }
+        let is_old_in_use = match self.old_volume(relocated).await? {
+            Some(old) => self.is_in_use(relocated, &old).await?,
+            None => false,
+        };
+        Ok((!is_old_in_use).then_some(RetainedData::Unique))
+    }
+
+    /// Makes a PV that existed before the run available again, as it was.
+    async fn return_static_volume(&self, volume: &Pv, policy: &str) -> Result<(), ClusterError> {
+        // One patch: with the policy `Delete`, a PV that still refers to its deleted PVC would be erased.
+        let mut patch = without_marks(policy);
+        patch["metadata"]["annotations"][BOUND_BY_CONTROLLER] = Value::Null;
+        patch["spec"]["claimRef"] = Value::Null;
+        self.patch_volume(volume, patch).await
+    }
+
+    /// Lets the provisioner delete a copy that has no PVC.
+    async fn delete_copy(&self, volume: &Pv) -> Result<StageProgress, ClusterError> {
+        if volume.is_reserved() {
+            self.release(volume).await?;
+        } else {
+            set_reclaim_policy(self.cluster, volume, "Delete").await?;
+        }
+        Ok(StageProgress::Waiting(format!("pv/{} is being deleted", volume.name())))
+    }
+
+    /// The patch that labels a PV as retained for the member.
+    fn retained_labels(&self, data: RetainedData) -> Value {
+        let member = retained_for(&self.workload.namespace, &self.relocation.member);
+        json!({"metadata": {"labels": {RETAINED_LABEL: member, RETAINED_DATA_LABEL: data.word()}}})
+    }
+}
+
+/// Sets the reclaim policy of a PV, if it has not changed since it was read.
+pub(super) async fn set_reclaim_policy(cluster: &Cluster, volume: &Pv, policy: &str) -> Result<(), ClusterError> {
+    if volume.reclaim_policy() == Some(policy) {
+        return Ok(());
+    }
+    let patch = json!({"spec": {"persistentVolumeReclaimPolicy": policy}});
+    cluster.cluster_scoped().patch_unchanged(volume, patch).await.map(drop)
+}
+
+/// Deletes an unused volume and its data, through its provisioner. If it has none, or its node no longer exists (`orphaned`), only the PV
+/// object can be deleted.
+///
+/// # Errors
+/// If the volume is in use, or another PV refers to the same data.
+pub(in crate::execute) async fn delete_volume(
+    cluster: &Cluster,
+    ObjectRef { name, uid }: &ObjectRef,
+    orphaned: bool,
+) -> Result<(), ClusterError> {
+    let volumes = cluster.cluster_scoped::<PersistentVolume>();
+    let Some(volume) = volumes.find_same(name, uid).await? else { return Ok(()) };
+    if volume.phase() != "Released" {
+        return Err(ClusterError::Conflict(format!("pv/{name} is no longer Released")));
+    }
+    if let Some(other) = volume_with_same_data(cluster, &volume).await? {
+        return Err(ClusterError::Conflict(format!("pv/{name} is kept: pv/{} has the same data", other.name())));
+    }
+    if has_provisioner(&volume) {
+        set_reclaim_policy(cluster, &volume, "Delete").await?;
+    }
+    if orphaned || !has_provisioner(&volume) { volumes.delete(name, uid.as_str()).await } else { Ok(()) }
+}
+
+/// Finds another PV that refers to the data of this one.
+async fn volume_with_same_data(cluster: &Cluster, volume: &Pv) -> Result<Option<Pv>, ClusterError> {
+    let all = cluster.cluster_scoped::<PersistentVolume>().list().await?;
+    Ok(all.into_iter().find(|other| other.uid() != volume.uid() && storage_identity(other) == storage_identity(volume)))
+}
+
+/// Identifies the data of a volume: PVs with the same value share it.
+fn storage_identity(volume: &Pv) -> (&str, Option<&VolumeNodeAffinity>) {
+    let Some(spec) = &volume.spec else { return (volume.uid(), None) };
+    let locations = [
+        spec.local.as_ref().map(|local| &local.path),
+        spec.host_path.as_ref().map(|host| &host.path),
+        spec.csi.as_ref().map(|csi| &csi.volume_handle),
+    ];
+    let location = locations.into_iter().flatten().find(|location| !location.is_empty());
+    (location.map_or(volume.uid(), String::as_str), spec.node_affinity.as_ref())
+}

@@ -1,0 +1,87 @@
+//! What each effect does to the objects of a cluster, one subject in each file, together with the reads that its plan is made from.
+//!
+//! An effect addresses its objects by uid, and fails with [`ClusterError::Conflict`] if another user or controller has changed what it relies
+//! on. One with several requests first detects its progress, so it can be repeated after a crash.
+
+/// Returns from a stage unless this part of it is done.
+macro_rules! complete {
+    ($part:expr) => {
+        match $part.await? {
+            StageProgress::Done => {}
+            unfinished => return Ok(unfinished),
+        }
+    };
+}
+
+pub(super) mod helper;
+pub(super) mod migrate;
+pub(crate) mod network_policies;
+pub(super) mod nodes;
+pub(crate) mod pod_template;
+pub(crate) mod recreate;
+pub(crate) mod resize;
+pub(crate) mod rollout;
+pub(super) mod routing;
+pub(crate) mod statefulset;
+pub(crate) mod volume_snapshots;
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::authorization::v1::SelfSubjectAccessReview;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
+use serde_json::{Map, Value, json};
+
+use crate::cluster::{Cluster, ClusterError};
+use crate::model::{Namespace, Requirement, Selector};
+use crate::plan::Permission;
+
+/// Whether a stage is done.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum StageProgress {
+    Done,
+    /// It must be called again, with the reason.
+    Waiting(String),
+    /// The final pass must be repeated first, with the reason.
+    CopyOutdated(String),
+}
+
+/// Whether the user has a permission that an effect needs.
+pub(crate) async fn is_allowed(
+    cluster: &Cluster,
+    namespace: &Namespace,
+    permission: &Permission,
+) -> Result<bool, ClusterError> {
+    let attributes = json!({
+        "namespace": namespace, "verb": permission.verb, "group": permission.group,
+        "resource": permission.resource, "subresource": permission.subresource,
+    });
+    let review = cluster.review::<SelfSubjectAccessReview>(json!({"spec": {"resourceAttributes": attributes}})).await?;
+    Ok(review.status.as_ref().is_some_and(|status| status.allowed))
+}
+
+/// Whether a selector matches these labels. A missing one matches all.
+fn selects(selector: Option<&LabelSelector>, labels: &BTreeMap<String, String>) -> bool {
+    let LabelSelector { match_labels, match_expressions } = selector.cloned().unwrap_or_default();
+    let requirement = |LabelSelectorRequirement { key, operator, values }| Requirement {
+        key,
+        operator,
+        values: values.unwrap_or_default(),
+    };
+    let expressions = match_expressions.into_iter().flatten().map(requirement).collect();
+    Selector { labels: match_labels.unwrap_or_default(), expressions }.matches(labels)
+}
+
+/// Copies these fields of a JSON object.
+fn pick(object: &Value, fields: &[&str]) -> Map<String, Value> {
+    fields.iter().filter_map(|field| Some(((*field).to_owned(), object.get(field)?.clone()))).collect()
+}
+
+/// The elements of a JSON list, which may be missing.
+fn elements(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// Removes a field of the object at a JSON pointer, and returns its value.
+fn remove(object: &mut Value, pointer: &str, field: &str) -> Option<Value> {
+    object.pointer_mut(pointer)?.as_object_mut()?.remove(field)
+}

@@ -1,0 +1,114 @@
+//! Keeps pods off a node: cordons, taints, and the label of the PVs of a fenced member.
+
+use k8s_openapi::api::core::v1::{Node, PersistentVolume, Taint};
+use serde_json::{Value, json};
+
+use super::elements;
+use crate::cluster::{Cluster, ClusterError, RequestMode, Stored};
+use crate::model::{FENCE_LABEL, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, PodName};
+use crate::plan::ObjectRef;
+
+/// The value that the Kubernetes documentation uses for the out-of-service taint.
+const OUT_OF_SERVICE_VALUE: &str = "nodeshutdown";
+
+/// Cordons or uncordons a node.
+///
+/// # Errors
+/// [`ClusterError::Conflict`] if it is cordoned already: this run would later uncordon a node that another user has cordoned.
+pub(in crate::execute) async fn cordon(
+    cluster: &Cluster,
+    node: &ObjectRef,
+    cordoned: bool,
+    mode: RequestMode,
+) -> Result<(), ClusterError> {
+    let nodes = cluster.cluster_scoped::<Node>().with_mode(mode);
+    let found = nodes.get_same(&node.name, &node.uid).await?;
+    match (found.is_cordoned(), cordoned) {
+        (true, true) => {
+            Err(ClusterError::Conflict(format!("another user or controller has already cordoned node/{}", node.name)))
+        }
+        (false, false) => Ok(()),
+        (true, false) | (false, true) => {
+            nodes.patch_unchanged(&found, json!({"spec": {"unschedulable": cordoned.then_some(true)}})).await.map(drop)
+        }
+    }
+}
+
+/// Adds [`FENCE_LABEL`] to a PV, or removes it.
+pub(in crate::execute) async fn set_fence_label(
+    cluster: &Cluster,
+    volume: &ObjectRef,
+    fenced: bool,
+    mode: RequestMode,
+) -> Result<(), ClusterError> {
+    let (key, value) = FENCE_LABEL;
+    let patch = json!({"metadata": {"uid": volume.uid, "labels": {key: fenced.then_some(value)}}});
+    cluster.cluster_scoped::<PersistentVolume>().with_mode(mode).patch(&volume.name, &patch).await.map(drop)
+}
+
+/// Adds or removes a `NoSchedule` taint.
+pub(in crate::execute) async fn set_taint(
+    cluster: &Cluster,
+    node: &ObjectRef,
+    (key, value): (&str, &str),
+    add: bool,
+    mode: RequestMode,
+) -> Result<(), ClusterError> {
+    let nodes = cluster.cluster_scoped::<Node>().with_mode(mode);
+    let found = match nodes.get_same(&node.name, &node.uid).await {
+        // The taint was deleted with its node.
+        Err(ClusterError::NotFound(_)) if !add => return Ok(()),
+        found => found?,
+    };
+    // With another value, the taint belongs to another StatefulSet.
+    let is_own = |taint: &Taint| taint.key == key && taint.value.as_deref() == Some(value);
+    if found.taints().iter().any(is_own) == add {
+        return Ok(());
+    }
+    if add && found.taints().iter().any(|taint| taint.key == key) {
+        return Err(ClusterError::Conflict(format!("node/{} has the taint {key} of another run", node.name)));
+    }
+    let mut taints = taints_without(&found, is_own);
+    taints.extend(add.then(|| json!({"key": key, "value": value, "effect": "NoSchedule"})));
+    nodes.patch_unchanged(&found, json!({"spec": {"taints": taints}})).await.map(drop)
+}
+
+/// Adds the out-of-service taint to a node for a member, or removes it. Labels on the node record the member.
+///
+/// # Errors
+/// [`ClusterError::Conflict`] if the node is ready, or another user or controller added the taint.
+pub(in crate::execute) async fn set_out_of_service(
+    cluster: &Cluster,
+    node: &ObjectRef,
+    add: bool,
+    (namespace, member): (&Namespace, &PodName),
+    mode: RequestMode,
+) -> Result<(), ClusterError> {
+    let nodes = cluster.cluster_scoped::<Node>().with_mode(mode);
+    let found = nodes.get_same(&node.name, &node.uid).await?;
+    let is_out_of_service = |taint: &Taint| taint.key == OUT_OF_SERVICE_TAINT && taint.effect == "NoExecute";
+    let has_taint = found.taints().iter().any(is_out_of_service);
+    if add && has_taint {
+        let message = format!("another user or controller has tainted node/{} as out-of-service", node.name);
+        return Err(ClusterError::Conflict(message));
+    }
+    if add && found.is_ready() {
+        return Err(ClusterError::Conflict(format!("node/{} is Ready, not shut down", node.name)));
+    }
+    if !add && !has_taint {
+        return Ok(());
+    }
+    let mut taints = taints_without(&found, is_out_of_service);
+    taints.extend(
+        add.then(|| json!({"key": OUT_OF_SERVICE_TAINT, "value": OUT_OF_SERVICE_VALUE, "effect": "NoExecute"})),
+    );
+    let [namespace_label, pod_label] = OUT_OF_SERVICE_LABELS;
+    let labels = json!({namespace_label: add.then_some(namespace), pod_label: add.then_some(member)});
+    nodes.patch_unchanged(&found, json!({"metadata": {"labels": labels}, "spec": {"taints": taints}})).await.map(drop)
+}
+
+/// The other taints of a node, as JSON: a patch replaces the whole list.
+fn taints_without(node: &Stored<Node>, is_removed: impl Fn(&Taint) -> bool) -> Vec<Value> {
+    let taints = node.taints().iter().zip(elements(&node.json()["spec"]["taints"]));
+    taints.filter(|(taint, _)| !is_removed(taint)).map(|(_, json)| json.clone()).collect()
+}

@@ -1,0 +1,94 @@
+//! The replicas, annotations and Events of a StatefulSet, and which pods belong to it.
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{Event, Pod};
+use serde_json::json;
+
+use crate::cluster::{Api, Cluster, ClusterError, MANAGER, RequestMode, Stored};
+use crate::plan::{Plan, WorkloadRef};
+
+pub(super) fn api<'c>(cluster: &'c Cluster, set: &WorkloadRef) -> Api<'c, StatefulSet> {
+    cluster.namespaced(&set.namespace)
+}
+
+/// Reads a StatefulSet, if it has the planned uid.
+pub(super) async fn read(cluster: &Cluster, set: &WorkloadRef) -> Result<Stored<StatefulSet>, ClusterError> {
+    api(cluster, set).get_same(set.name.as_str(), &set.uid).await
+}
+
+/// Sets `spec.replicas`, if it is `from`.
+pub(in crate::execute) async fn scale(
+    cluster: &Cluster,
+    set: &WorkloadRef,
+    (from, to): (u32, u32),
+    mode: RequestMode,
+) -> Result<(), ClusterError> {
+    let (sets, name) = (api(cluster, set).with_mode(mode), set.name.as_str());
+    let scale = sets.scale(name).await?;
+    if scale.uid() != set.uid.as_str() {
+        return Err(ClusterError::NotFound(format!("statefulset/{name} was deleted and recreated")));
+    }
+    let found = scale.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(0);
+    if u32::try_from(found) != Ok(from) {
+        let message = format!("replicas is {found}, not {from}: another user or controller changed it");
+        return Err(ClusterError::Conflict(message));
+    }
+    let patch = json!({"metadata": {"resourceVersion": scale.version()}, "spec": {"replicas": to}});
+    sets.patch_scale(name, &patch).await.map(drop)
+}
+
+pub(in crate::execute) async fn annotate(
+    cluster: &Cluster,
+    set: &WorkloadRef,
+    (key, value): (&str, &str),
+    mode: RequestMode,
+) -> Result<(), ClusterError> {
+    // The server rejects the patch if the uid differs, because a uid cannot be changed.
+    let patch = json!({"metadata": {"uid": set.uid, "annotations": {key: value}}});
+    api(cluster, set).with_mode(mode).patch(set.name.as_str(), &patch).await.map(drop)
+}
+
+/// Creates an Event. Errors are ignored: the user may lack the permission, and the change itself does not depend on it.
+pub(crate) async fn record_event(
+    cluster: &Cluster,
+    set: &WorkloadRef,
+    reason: &str,
+    message: &str,
+    warning: bool,
+    at: jiff::Timestamp,
+) {
+    let at = at.strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
+    let event = json!({
+        "apiVersion": "v1",
+        "kind": "Event",
+        "metadata": {"generateName": format!("{}.", set.name)},
+        "involvedObject": {
+            "apiVersion": "apps/v1", "kind": "StatefulSet", "namespace": set.namespace, "name": set.name, "uid": set.uid,
+        },
+        "reason": reason,
+        "message": message,
+        "type": if warning { "Warning" } else { "Normal" },
+        "source": {"component": MANAGER},
+        "firstTimestamp": at,
+        "lastTimestamp": at,
+        "count": 1,
+    });
+    let _ = cluster.namespaced::<Event>(&set.namespace).create(&event).await;
+}
+
+/// Reads the uid of a member's pod; `None` if it does not exist.
+///
+/// # Errors
+/// [`ClusterError::Conflict`] if a pod of this name belongs to no StatefulSet of the plan.
+pub(in crate::execute) async fn member_uid(
+    cluster: &Cluster,
+    plan: &Plan,
+    name: &str,
+) -> Result<Option<String>, ClusterError> {
+    let workload = &plan.workload;
+    let Some(pod) = cluster.namespaced::<Pod>(&workload.namespace).find(name).await? else { return Ok(None) };
+    if !plan.statefulsets().any(|set| pod.is_owned_by(&set.uid)) {
+        return Err(ClusterError::Conflict(format!("pod/{name} does not belong to statefulset/{}", workload.name)));
+    }
+    Ok(Some(pod.uid().to_owned()))
+}

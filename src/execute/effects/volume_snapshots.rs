@@ -1,0 +1,122 @@
+//! CSI snapshots of PVCs. Their kinds are custom resources, so `k8s-openapi` has no types for them.
+
+use k8s_openapi::api::core::v1::PersistentVolume;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::{ClusterResourceScope, NamespaceResourceScope, Resource};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::StageProgress;
+use super::migrate::replacement_claim;
+use crate::cluster::{Cluster, ClusterError, Pvc};
+use crate::model::{HELPER_LABEL, Namespace};
+use crate::plan::{ObjectRef, RunId};
+
+const GROUP: &str = "snapshot.storage.k8s.io";
+const API_VERSION: &str = "snapshot.storage.k8s.io/v1";
+const DEFAULT_CLASS_ANNOTATION: &str = "snapshot.storage.kubernetes.io/is-default-class";
+/// The annotation of a snapshot with the manifest of a PVC that restores it.
+const RESTORE_ANNOTATION: &str = "kubectl-stateful.io/restore";
+
+#[derive(Deserialize)]
+struct VolumeSnapshotClass {
+    metadata: ObjectMeta,
+    driver: String,
+}
+
+impl Resource for VolumeSnapshotClass {
+    const API_VERSION: &str = API_VERSION;
+    const GROUP: &str = GROUP;
+    const KIND: &str = "VolumeSnapshotClass";
+    const VERSION: &str = "v1";
+    const URL_PATH_SEGMENT: &str = "volumesnapshotclasses";
+    type Scope = ClusterResourceScope;
+}
+
+impl VolumeSnapshotClass {
+    fn is_default(&self) -> bool {
+        let annotation = self.metadata.annotations.as_ref().and_then(|all| all.get(DEFAULT_CLASS_ANNOTATION));
+        annotation.is_some_and(|value| value == "true")
+    }
+}
+
+#[derive(Deserialize)]
+struct VolumeSnapshot {
+    metadata: ObjectMeta,
+    #[serde(default)]
+    status: SnapshotStatus,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct SnapshotStatus {
+    ready_to_use: Option<bool>,
+    error: Option<SnapshotError>,
+}
+
+#[derive(Deserialize)]
+struct SnapshotError {
+    message: Option<String>,
+}
+
+impl Resource for VolumeSnapshot {
+    const API_VERSION: &str = API_VERSION;
+    const GROUP: &str = GROUP;
+    const KIND: &str = "VolumeSnapshot";
+    const VERSION: &str = "v1";
+    const URL_PATH_SEGMENT: &str = "volumesnapshots";
+    type Scope = NamespaceResourceScope;
+}
+
+/// Finds the `VolumeSnapshotClass` of each PVC: the default of its driver, or else the only one.
+pub(crate) async fn classes(cluster: &Cluster, claims: &[ObjectRef]) -> Result<Vec<Option<String>>, ClusterError> {
+    let classes = match cluster.cluster_scoped::<VolumeSnapshotClass>().list().await {
+        Err(ClusterError::NotServed { .. } | ClusterError::NotFound(_)) => Vec::new(),
+        listed => listed?,
+    };
+    let volumes = cluster.cluster_scoped::<PersistentVolume>().list().await?;
+    let class_of = |claim: &ObjectRef| {
+        let volume = volumes.iter().find(|volume| volume.claim_uid() == claim.uid.as_str())?;
+        let driver = &volume.spec.as_ref()?.csi.as_ref()?.driver;
+        let own: Vec<_> = classes.iter().filter(|class| class.driver == *driver).collect();
+        own.iter().find(|class| own.len() == 1 || class.is_default())?.metadata.name.clone()
+    };
+    Ok(claims.iter().map(class_of).collect())
+}
+
+/// Creates the snapshots of a run that do not exist. Done when all are ready.
+pub(in crate::execute) async fn create(
+    cluster: &Cluster,
+    namespace: &Namespace,
+    run: &RunId,
+    claims: &[(ObjectRef, String)],
+) -> Result<StageProgress, ClusterError> {
+    let snapshots = cluster.namespaced::<VolumeSnapshot>(namespace);
+    let (existing, mut progress) = (snapshots.list_labelled(HELPER_LABEL, &run.0).await?, StageProgress::Done);
+    for (claim, class) in claims {
+        let name = format!("{}-{run}", claim.name);
+        let snapshot = if let Some(found) = existing.iter().find(|one| one.metadata.name.as_ref() == Some(&name)) {
+            found
+        } else {
+            let claim = cluster.namespaced(namespace).get_same(&claim.name, &claim.uid).await?;
+            &snapshots.create(&manifest(&name, class, run, &claim)).await?
+        };
+        if snapshot.status.ready_to_use != Some(true) {
+            let error = snapshot.status.error.as_ref().and_then(|error| error.message.as_ref());
+            let error = error.map(|why| format!(": {why}")).unwrap_or_default();
+            progress = StageProgress::Waiting(format!("volumesnapshot/{name} is not ready{error}"));
+        }
+    }
+    Ok(progress)
+}
+
+fn manifest(name: &str, class: &str, run: &RunId, claim: &Pvc) -> Value {
+    let mut restored = replacement_claim(claim, None);
+    restored["spec"]["dataSource"] = json!({"apiGroup": GROUP, "kind": VolumeSnapshot::KIND, "name": name});
+    restored["spec"]["resources"] = json!({"requests": claim.status.as_ref().map(|status| &status.capacity)});
+    json!({
+        "apiVersion": API_VERSION, "kind": VolumeSnapshot::KIND,
+        "metadata": {"name": name, "labels": {HELPER_LABEL: run}, "annotations": {RESTORE_ANNOTATION: restored.to_string()}},
+        "spec": {"volumeSnapshotClassName": class, "source": {"persistentVolumeClaimName": claim.name()}},
+    })
+}
