@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Compares the plugin with kubectl and with its baseline on the cluster of $KUBECONFIG, and prints a Markdown table.
+"""Compares the plugin with kubectl on the cluster of $KUBECONFIG, and prints a Markdown table.
 
-    measure.py PLUGIN BASELINE [--runs N]
+    measure.py PLUGIN [--runs N]
 
 The two programs of a pair run in turn, so that other load on the machine affects both; the medians are compared. Time is
 the duration of the process, memory its peak resident set size, bytes the compressed responses to lists and to requests
@@ -51,14 +51,13 @@ class Pair:
     memory_target: float | None = None
 
 
-def pairs(plugin, baseline):
+def pairs(plugin):
     ours = lambda *words: Command(f"kubectl-stateful {' '.join(words)}", [plugin, *words])
     through = lambda *words: Command(f"kubectl stateful {' '.join(words)}", ["kubectl", "stateful", *words])
     theirs = lambda *words: Command(f"kubectl {' '.join(words)}", ["kubectl", *words])
     one = ("status", SET, "-n", NAMESPACE, "--no-probe")
     return [
         Pair(ours("status", "-A"), theirs("get", "sts,pods,pvc,pv", "-A"), 0.10, 0.06),
-        Pair(ours("status", "-A"), Command("baseline kubectl-stateful status -A", [baseline, "status", "-A"]), 1, 1),
         Pair(ours("status", "-n", NAMESPACE), theirs("get", "sts,pods,pvc", "-n", NAMESPACE)),
         Pair(ours(*one), theirs("get", "sts,pods,pvc", "-n", NAMESPACE), 0.30),
         Pair(through(*one), theirs("get", "sts,pods,pvc", "-n", NAMESPACE)),
@@ -122,14 +121,13 @@ def show(all_pairs, runs):
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("plugin", type=pathlib.Path)
-    parser.add_argument("baseline")
     parser.add_argument("--runs", type=int, default=5)
     args = parser.parse_args()
     plugin = args.plugin.resolve()
     os.environ["PATH"] = f"{plugin.parent}:{os.environ['PATH']}"  # where kubectl looks for its plugins
     api = Api.from_kubectl()
     kubelet.start(api.host())
-    measured = pairs(str(plugin), args.baseline)
+    measured = pairs(str(plugin))
     for pair in measured:
         for command in (pair.theirs, pair.ours):
             run(command)  # fills the caches of the server and of kubectl

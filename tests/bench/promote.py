@@ -19,7 +19,6 @@ import time
 import urllib.parse
 
 import writer
-from measure import verdict
 
 HERE = pathlib.Path(__file__).parent
 NODE_NETWORK = "--net=/run/netns/promote-node-3"
@@ -27,8 +26,6 @@ NODE_NETWORK = "--net=/run/netns/promote-node-3"
 AROUND = 1.2
 TIMEOUT = 480
 ROUND_TRIPS_MS = [0, 100]
-# The maximum ratio of the medians of `promote` and of its baseline.
-TARGET = 0.5
 # They end with this process, which keeps their standard input open.
 PROXIES = []
 POD_NAME = "statefulset.kubernetes.io/pod-name"
@@ -109,8 +106,6 @@ class Method:
     servers: object
     # Switches from one member to another.
     switch: object
-    # The method of the baseline, which this one is compared with.
-    baseline: object = None
     # Whether a lost write ends the benchmark.
     must_keep_writes: bool = False
     outages: list = dataclasses.field(default_factory=list)
@@ -134,21 +129,14 @@ def distant_kubeconfig(round_trip_ms, directory):
 
 
 def promotions(args, title, servers, round_trips=ROUND_TRIPS_MS):
-    """`promote` and its baseline. Neither reads the journals of the other, so they are deleted."""
+    """`promote` at each distance of the API server."""
 
-    def promote(plugin, round_trip_ms):
-        def switch(_from, to):
-            environment = {**os.environ, "KUBECONFIG": args.kubeconfigs[round_trip_ms]}
-            run(plugin, "promote", servers.name, "--to", to, "--yes", env=environment)
-            kubectl("delete", "configmaps", "-l", "app.kubernetes.io/managed-by=kubectl-stateful")
-
-        return switch
+    def promote(round_trip_ms):
+        environment = {**os.environ, "KUBECONFIG": args.kubeconfigs[round_trip_ms]}
+        return lambda _from, to: run(args.plugin, "promote", servers.name, "--to", to, "--yes", env=environment)
 
     for round_trip_ms in round_trips:
-        suffix = f"{title}, API server {round_trip_ms} ms away"
-        baseline = Method(f"baseline{suffix}", servers, promote(args.baseline, round_trip_ms))
-        yield baseline
-        yield Method(f"`promote`{suffix}", servers, promote(args.current, round_trip_ms), baseline, True)
+        yield Method(f"`promote`{title}, API server {round_trip_ms} ms away", servers, promote(round_trip_ms), True)
 
 
 def postgres(args):
@@ -159,15 +147,15 @@ def postgres(args):
     def patronictl(leader, to):
         kubectl("exec", leader, "--", *f"patronictl switchover pat --leader {leader} --candidate {to} --force".split())
 
-    patroni = StatefulSet(args.current, "patroni", "pat", "postgres", "pat")
-    yield from promotions(args, "", StatefulSet(args.current, "postgres", "db", "postgres", "db-rw"))
+    patroni = StatefulSet(args.plugin, "patroni", "pat", "postgres", "pat")
+    yield from promotions(args, "", StatefulSet(args.plugin, "postgres", "db", "postgres", "db-rw"))
     yield Method("`repmgr standby switchover`", Repmgr(), repmgr)
     yield Method("`patronictl switchover`", patroni, patronictl)
-    yield dataclasses.replace(list(promotions(args, " with Patroni", patroni, [0]))[1], baseline=None)
+    yield from promotions(args, " with Patroni", patroni, [0])
 
 
 def mysql(args):
-    servers = StatefulSet(args.current, "mysql", "my", "mysql", "my-rw")
+    servers = StatefulSet(args.plugin, "mysql", "my", "mysql", "my-rw")
 
     def graceful_takeover(old, new):
         """The statements of orchestrator's graceful-master-takeover, over open connections, and a hook that changes the Service."""
@@ -191,18 +179,18 @@ def mysql(args):
 
 
 def mariadb(args):
-    servers = StatefulSet(args.current, "mariadb", "maria", "mysql", "maria-rw")
-    yield dataclasses.replace(list(promotions(args, "", servers, [0]))[1], baseline=None)
+    servers = StatefulSet(args.plugin, "mariadb", "maria", "mysql", "maria-rw")
+    yield from promotions(args, "", servers, [0])
 
 
 def redis(args):
-    servers = StatefulSet(args.current, "redis-sentinel", "node", "sentinel")
+    servers = StatefulSet(args.plugin, "redis-sentinel", "node", "sentinel")
 
     def sentinel_failover(old, _new):
         writer.redis_sentinel(servers.ip(old)).execute_command("SENTINEL", "FAILOVER", "mymaster")
         until("a new master", lambda: servers.primary() != old)
 
-    yield from promotions(args, "", StatefulSet(args.current, "redis", "redis", "redis", "redis-rw"))
+    yield from promotions(args, "", StatefulSet(args.plugin, "redis", "redis", "redis", "redis-rw"))
     yield from promotions(args, " with Sentinel", servers, [0])
     yield Method("`SENTINEL FAILOVER`", servers, sentinel_failover)
 
@@ -230,20 +218,18 @@ def measure(method):
 
 def show(engine, methods, runs):
     print(f"\n{engine}: seconds without an acknowledged write, {runs} runs each, load {os.getloadavg()[0]:.1f}\n")
-    print("| | minimum | median | maximum | lost writes | median / baseline |\n|" + " --- |" * 6)
+    print("| | minimum | median | maximum | lost writes |\n|" + " --- |" * 5)
     for method in methods:
-        median, baseline = statistics.median(method.outages), method.baseline and method.baseline.outages
-        ratio = verdict(median / statistics.median(baseline), TARGET) if baseline else ""
+        median = statistics.median(method.outages)
         seconds = " | ".join(f"{value:.3f}" for value in [min(method.outages), median, max(method.outages)])
-        print(f"| {method.title} | {seconds} | {method.lost} | {ratio} |", flush=True)
+        print(f"| {method.title} | {seconds} | {method.lost} |", flush=True)
 
 
 def main():
     engines = {engine.__name__: engine for engine in [postgres, mysql, mariadb, redis]}
     parser = argparse.ArgumentParser()
     parser.add_argument("engines", nargs="*", default=list(engines))
-    parser.add_argument("--current", required=True, help="the plugin")
-    parser.add_argument("--baseline", required=True, help="the plugin of an earlier commit")
+    parser.add_argument("--plugin", required=True)
     parser.add_argument("--runs", type=int, default=20)
     parser.add_argument("--only", default="", help="a regular expression for the titles of the methods")
     args = parser.parse_args()

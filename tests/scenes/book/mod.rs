@@ -4,6 +4,7 @@
 
 mod commands;
 mod findings;
+mod overrides;
 mod scenes;
 
 use std::path::{Path, PathBuf};
