@@ -32,13 +32,6 @@ pub(crate) fn kubectl(template: &str, names: &[&dyn Display]) -> String {
     command(&format!("kubectl {template}"), names)
 }
 
-/// The command that deletes PVCs.
-pub(crate) fn delete_claims(names: &[impl Display], namespace: impl Display) -> String {
-    let words: Vec<&dyn Display> =
-        names.iter().map(|name| name as &dyn Display).chain([&namespace as &dyn Display]).collect();
-    kubectl(&format!("delete pvc{} -n {{}}", " {}".repeat(names.len())), &words)
-}
-
 /// A count with its noun: "1 pod", "3 pods".
 pub(crate) fn count(number: impl Display, noun: &str) -> String {
     let number = number.to_string();

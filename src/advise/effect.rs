@@ -1,73 +1,94 @@
 //! What the commands of kubectl that findings suggest do to a snapshot, once the controllers have reacted.
 
-use serde_json::Value;
+use std::collections::BTreeMap;
 
-use super::command::Command;
 use crate::model::{
-    Claim, ClaimPolicy, Meta, Namespace, Node, Pdb, Pod, PodManagement, REVISION_LABEL, Selector, Snapshot, Taint,
-    UpdateStrategy, Workload,
+    Call, Change, Claim, ClaimPolicy, FENCE_LABEL, HELPER_LABEL, Meta, Namespace, Node, NodeName, OUT_OF_SERVICE_TAINT,
+    Pdb, Pod, PodManagement, RETAINED_LABEL, REVISION_LABEL, Selector, Snapshot, Taint, UpdateStrategy, Volume,
+    VolumeName, Workload, WorkloadName,
 };
 
-/// The reason for a command that this module does not know.
-pub(super) const UNKNOWN: &str = "the effect of its command is unknown";
-
-/// Applies a command. An object that the snapshot lacks is not changed.
+/// Applies a call, if it is a change by kubectl. An object that the snapshot lacks is not changed.
 ///
 /// # Errors
-/// If the command is unknown, or would not do what its action promises; with the reason.
-pub(super) fn apply(command: &Command, snapshot: &mut Snapshot) -> Result<(), String> {
-    let namespace = &command.namespace;
-    match command.words()[..] {
-        ["delete", "pod", name] => replace_pod(snapshot, name)?,
-        ["delete", "pvc", ref names @ ..] => {
-            delete_claims(snapshot, |claim| names.contains(&claim.meta.name.as_str()))?;
+/// If it would not do what its action promises; with the reason.
+pub(super) fn apply(call: &Call, snapshot: &mut Snapshot) -> Result<(), String> {
+    let Call::Change(namespace, change) = call else { return Ok(()) };
+    match change {
+        Change::DeletePod(pod) => replace_pod(snapshot, pod.as_str())?,
+        Change::LabelPod { pod, labels } => relabel(snapshot, pod.as_str(), labels),
+        Change::DeleteHelpers { run, with_claims } => {
+            let is_helper = |meta: &Meta| meta.labels.get(HELPER_LABEL) == Some(run);
+            delete_pods(snapshot, |pod| is_helper(&pod.meta));
+            delete_claims(snapshot, |claim| *with_claims && is_helper(&claim.meta))?;
         }
-        ["delete", kinds @ ("pods" | "pods,pvc"), "-l", selector] => {
-            let selector = selector_of(selector.split(','));
-            delete_pods(snapshot, |pod| selector.matches(&pod.meta.labels));
-            delete_claims(snapshot, |claim| kinds != "pods" && selector.matches(&claim.meta.labels))?;
+        Change::DeleteClaims(names) => delete_claims(snapshot, |claim| names.contains(&claim.name()))?,
+        Change::RetainVolume(name) => {
+            change_volume(snapshot, name, |volume| "Retain".clone_into(&mut volume.reclaim_policy));
         }
-        ["delete", "volumeattachment", name] => snapshot.attachments.retain(|one| one.meta.name != name),
-        ["uncordon", name] => {
-            for node in nodes(snapshot, name) {
-                node.unschedulable = false;
-                node.taints.retain(|taint| taint.key != "node.kubernetes.io/unschedulable");
+        Change::ReleaseVolume { volume, retained_for, .. } => change_volume(snapshot, volume, |volume| {
+            "Released".clone_into(&mut volume.phase);
+            volume.meta.labels.remove(HELPER_LABEL);
+            volume.meta.labels.insert(RETAINED_LABEL.to_owned(), retained_for.clone());
+        }),
+        Change::UnfenceVolume(name) => {
+            change_volume(snapshot, name, |volume| _ = volume.meta.labels.remove(FENCE_LABEL.0));
+        }
+        Change::DeleteAttachment(name) => snapshot.attachments.retain(|one| one.meta.name != *name),
+        Change::Uncordon(name) => {
+            change_node(snapshot, name, |node| node.unschedulable = false);
+            remove_taint(snapshot, name, "node.kubernetes.io/unschedulable");
+        }
+        Change::MarkOutOfService(name) => mark_out_of_service(snapshot, name),
+        Change::ReturnToService(node) => remove_taint(snapshot, node, OUT_OF_SERVICE_TAINT),
+        Change::RemoveTaint { node, key } => remove_taint(snapshot, node, key),
+        Change::Scale { set, replicas } => scale(snapshot, set, *replicas)?,
+        Change::RetainWhenScaled(name) => change_set(snapshot, name, |set| set.when_scaled = ClaimPolicy::Retain),
+        Change::RetainWhenDeleted(name) => change_set(snapshot, name, |set| set.when_deleted = ClaimPolicy::Retain),
+        Change::RemovePartition(name) => change_set(snapshot, name, |set| {
+            if let UpdateStrategy::RollingUpdate { partition, .. } = &mut set.update {
+                *partition = 0;
             }
-        }
-        ["taint", "nodes", name, taint] => change_taint(snapshot, name, taint),
-        ["label", "pod", name, ref labels @ .., "--overwrite"] => relabel(snapshot, name, labels),
-        ["label", "pv", name, removal] => {
-            let key = removal.strip_suffix('-').ok_or(UNKNOWN)?;
-            for volume in snapshot.volumes.iter_mut().filter(|volume| volume.meta.name == name) {
-                volume.meta.labels.remove(key);
-            }
-        }
-        ["annotate", "scaledobject", name, _] => {
+        }),
+        Change::Select { service, labels } => select(snapshot, service, labels),
+        Change::CreatePdb { name, selector } => create_pdb(snapshot, namespace, name, selector),
+        Change::PauseScaledObject(name) => {
             snapshot.autoscalers.retain(|one| !one.meta.labels.values().any(|value| value == name));
         }
-        ["create", "pdb", name, selector, "--max-unavailable=1"] => create_pdb(snapshot, namespace, name, selector),
-        ["scale", "statefulset", name, "--replicas", replicas] => {
-            scale(snapshot, name, replicas.parse().or(Err(UNKNOWN))?)?;
-        }
-        ["patch", kind, name, "--type", "merge", "-p", patch] => {
-            merge(snapshot, kind, name, &serde_json::from_str(patch).or(Err(UNKNOWN))?).ok_or(UNKNOWN)?;
-        }
-        _ => return Err(UNKNOWN.to_owned()),
     }
     Ok(())
 }
 
-fn sets<'s>(snapshot: &'s mut Snapshot, name: &str) -> impl Iterator<Item = &'s mut Workload> {
-    snapshot.workloads.iter_mut().filter(move |set| set.meta.name == name)
+fn change_set(snapshot: &mut Snapshot, name: &WorkloadName, change: impl FnMut(&mut Workload)) {
+    snapshot.workloads.iter_mut().filter(|set| set.meta.name == name.0).for_each(change);
 }
 
-fn nodes<'s>(snapshot: &'s mut Snapshot, name: &str) -> impl Iterator<Item = &'s mut Node> {
-    snapshot.nodes.iter_mut().filter(move |node| node.meta.name == name)
+fn change_volume(snapshot: &mut Snapshot, name: &VolumeName, change: impl FnMut(&mut Volume)) {
+    snapshot.volumes.iter_mut().filter(|volume| volume.meta.name == name.0).for_each(change);
 }
 
-fn selector_of<'w>(labels: impl Iterator<Item = &'w str>) -> Selector {
-    let pairs = labels.filter_map(|label| label.split_once('='));
-    Selector { labels: pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(), ..Selector::default() }
+fn change_node(snapshot: &mut Snapshot, name: &NodeName, change: impl FnMut(&mut Node)) {
+    snapshot.nodes.iter_mut().filter(|node| node.meta.name == name.0).for_each(change);
+}
+
+fn remove_taint(snapshot: &mut Snapshot, name: &NodeName, key: &str) {
+    change_node(snapshot, name, |node| node.taints.retain(|taint| taint.key != key));
+}
+
+fn mark_out_of_service(snapshot: &mut Snapshot, name: &NodeName) {
+    let [key, value, effect] = [OUT_OF_SERVICE_TAINT, "nodeshutdown", "NoExecute"].map(str::to_owned);
+    remove_taint(snapshot, name, &key);
+    let taint = Taint { key, value, effect };
+    change_node(snapshot, name, |node| node.taints.push(taint.clone()));
+    delete_pods(snapshot, |pod| pod.node.as_ref() == Some(name));
+    snapshot.attachments.retain(|one| one.node != *name);
+}
+
+fn select(snapshot: &mut Snapshot, name: &str, labels: &BTreeMap<String, Option<String>>) {
+    for service in snapshot.services.iter_mut().filter(|service| service.meta.name == name) {
+        service.selector.retain(|key, _| !labels.contains_key(key));
+        service.selector.extend(labels.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?))));
+    }
 }
 
 /// Gives a pod the revision of a new one. Whether that runs better is the condition of the action.
@@ -109,33 +130,18 @@ fn delete_claims(snapshot: &mut Snapshot, is_deleted: impl Fn(&Claim) -> bool) -
     Ok(())
 }
 
-/// Adds `KEY=VALUE:EFFECT`, which evicts the pods of the node and detaches its volumes, or removes `KEY-`.
-fn change_taint(snapshot: &mut Snapshot, name: &str, text: &str) {
-    let mut parts = text.trim_end_matches('-').split(['=', ':']).map(str::to_owned);
-    let [key, value, effect] = std::array::from_fn(|_| parts.next().unwrap_or_default());
-    let added = (!text.ends_with('-')).then(|| Taint { key: key.clone(), value, effect });
-    for node in nodes(snapshot, name) {
-        node.taints.retain(|taint| taint.key != key);
-        node.taints.extend(added.clone());
-    }
-    if added.is_some() {
-        delete_pods(snapshot, |pod| pod.node.as_ref().is_some_and(|node| node.as_str() == name));
-        snapshot.attachments.retain(|one| one.node.as_str() != name);
-    }
-}
-
 /// Sets labels; a StatefulSet that selects the pod then adopts it.
-fn relabel(snapshot: &mut Snapshot, name: &str, labels: &[&str]) {
+fn relabel(snapshot: &mut Snapshot, name: &str, labels: &BTreeMap<String, String>) {
     for pod in snapshot.pods.iter_mut().filter(|pod| pod.meta.name == name) {
-        pod.meta.labels.extend(selector_of(labels.iter().copied()).labels);
+        pod.meta.labels.extend(labels.clone());
         let adopts = |set: &&Workload| set.ordinal_of(name).is_some() && set.selector.matches(&pod.meta.labels);
         let owner = snapshot.workloads.iter().find(adopts).map(Workload::as_owner);
         pod.meta.owners.extend(owner);
     }
 }
 
-fn create_pdb(snapshot: &mut Snapshot, namespace: &Namespace, name: &str, selector: &str) {
-    let selector = selector_of(selector.trim_start_matches("--selector=").split(','));
+fn create_pdb(snapshot: &mut Snapshot, namespace: &Namespace, name: &str, labels: &BTreeMap<String, String>) {
+    let selector = Selector { labels: labels.clone(), ..Selector::default() };
     let pods = || snapshot.pods.iter().filter(|pod| selector.matches(&pod.meta.labels));
     let count = |number: usize| i32::try_from(number).unwrap_or(i32::MAX);
     let (expected, current_healthy) = (count(pods().count()), count(pods().filter(|pod| pod.is_ready()).count()));
@@ -154,8 +160,8 @@ fn create_pdb(snapshot: &mut Snapshot, namespace: &Namespace, name: &str, select
     });
 }
 
-fn scale(snapshot: &mut Snapshot, name: &str, replicas: u32) -> Result<(), String> {
-    let Some(set) = sets(snapshot, name).next() else { return Ok(()) };
+fn scale(snapshot: &mut Snapshot, name: &WorkloadName, replicas: u32) -> Result<(), String> {
+    let Some(set) = snapshot.workloads.iter_mut().find(|set| set.meta.name == name.0) else { return Ok(()) };
     if replicas < set.replicas && set.when_scaled == ClaimPolicy::Delete {
         return Err("whenScaled: Delete would delete PVCs".to_owned());
     }
@@ -163,53 +169,4 @@ fn scale(snapshot: &mut Snapshot, name: &str, replicas: u32) -> Result<(), Strin
     let set = set.clone();
     delete_pods(snapshot, |pod| set.ordinal_of(&pod.meta.name).is_some_and(|own| !set.ordinals().contains(&own)));
     Ok(())
-}
-
-/// Applies a merge patch; `None` if it has none of the known fields.
-fn merge(snapshot: &mut Snapshot, kind: &str, name: &str, patch: &Value) -> Option<()> {
-    let text = |pointer| patch.pointer(pointer)?.as_str();
-    match kind {
-        "pv" => {
-            let policy = text("/spec/persistentVolumeReclaimPolicy");
-            policy.or(text("/spec/claimRef/uid"))?;
-            for volume in snapshot.volumes.iter_mut().filter(|volume| volume.meta.name == name) {
-                match policy {
-                    Some(policy) => policy.clone_into(&mut volume.reclaim_policy),
-                    None => "Released".clone_into(&mut volume.phase),
-                }
-                merge_labels(&mut volume.meta.labels, &patch["metadata"]["labels"]);
-            }
-        }
-        "service" => {
-            let selector = patch.pointer("/spec/selector")?;
-            for service in snapshot.services.iter_mut().filter(|service| service.meta.name == name) {
-                merge_labels(&mut service.selector, selector);
-            }
-        }
-        "statefulset" => sets(snapshot, name).try_for_each(|set| merge_set(set, &patch["spec"]))?,
-        _ => return None,
-    }
-    Some(())
-}
-
-fn merge_labels(labels: &mut std::collections::BTreeMap<String, String>, patch: &Value) {
-    for (key, value) in patch.as_object().into_iter().flatten() {
-        match value.as_str() {
-            Some(value) => labels.insert(key.clone(), value.to_owned()),
-            None => labels.remove(key),
-        };
-    }
-}
-
-fn merge_set(set: &mut Workload, spec: &Value) -> Option<()> {
-    let is_retained = |field: &str| spec["persistentVolumeClaimRetentionPolicy"][field] == "Retain";
-    match &mut set.update {
-        _ if is_retained("whenScaled") => set.when_scaled = ClaimPolicy::Retain,
-        _ if is_retained("whenDeleted") => set.when_deleted = ClaimPolicy::Retain,
-        UpdateStrategy::RollingUpdate { partition, .. } => {
-            *partition = spec.pointer("/updateStrategy/rollingUpdate/partition")?.as_u64()?.try_into().ok()?;
-        }
-        UpdateStrategy::OnDelete | UpdateStrategy::Other(_) => return None,
-    }
-    Some(())
 }

@@ -1,19 +1,16 @@
-//! Checks each command that a finding suggests, exactly as it is printed.
+//! Checks each command that a finding suggests.
 //!
 //! A command of this program is planned (`proposal`). One of kubectl is applied to a copy of the snapshot (`effect`), which is analysed
 //! again. A command that would be refused, needs an override, or would cause new trouble, is replaced by the reason.
 
-mod command;
 mod effect;
 mod proposal;
 #[cfg(test)]
 mod tests;
 
-use crate::analyze::report::Report;
+use crate::analyze::report::{MergedFinding, Report};
 use crate::analyze::{Criteria, analyze};
-use crate::model::{Code, Finding, FindingRef, Remedy, Rule, RunState, Severity, Snapshot, Uid};
-use command::Command;
-use proposal::Proposal;
+use crate::model::{Call, Change, Code, Command, FindingRef, Remedy, Request, Rule, RunState, Severity, Snapshot, Uid};
 
 /// While there is such a finding, a pod that is replaced loses its data.
 const LOST_WITH_POD: [Code; 3] = [Code::ClaimTerminating, Code::ClaimLost, Code::DataWithoutClaim];
@@ -40,7 +37,7 @@ const FROM_JOURNAL: [Code; 2] = [Code::UnfinishedRun, Code::RunLeftover];
 
 /// Checks the commands in the reports of one database.
 pub fn check_commands(snapshot: &Snapshot, criteria: &Criteria, container: Option<&str>, reports: &mut [Report]) {
-    let all: Vec<Finding> = reports.iter().flat_map(|report| report.findings.clone()).collect();
+    let all: Vec<MergedFinding> = reports.iter().flat_map(|report| report.findings.clone()).collect();
     let runs = snapshot.runs.iter().flatten().filter(|run| reports.iter().any(|one| one.head.uid == run.workload));
     let has_unfinished_run = runs.map(|run| run.state).any(RunState::blocks_changes);
     let mut objections = reports.iter().flat_map(|report| &report.rows).flat_map(|row| &row.objections);
@@ -76,20 +73,6 @@ enum Verdict {
     Withheld(String),
 }
 
-impl Verdict {
-    /// The option that is shown for a command with this verdict.
-    fn amend(self, action: String, command: String) -> Option<Remedy> {
-        // The rest of the action describes the command.
-        let brief = action.split(';').next().unwrap_or_default();
-        let (action, command) = match self {
-            Self::Safe => (action, Some(command)),
-            Self::Needless => return None,
-            Self::Withheld(why) => (format!("{brief} ({why})"), None),
-        };
-        Some(Remedy { action, command })
-    }
-}
-
 struct Checker<'a> {
     snapshot: &'a Snapshot,
     criteria: &'a Criteria,
@@ -98,7 +81,7 @@ struct Checker<'a> {
     set: &'a Uid,
     finding: FindingRef,
     /// The findings of the database.
-    all: &'a [Finding],
+    all: &'a [MergedFinding],
     /// Whether a run blocks all other changes by this program.
     has_unfinished_run: bool,
     /// Whether a member that is down may be the former primary.
@@ -106,85 +89,115 @@ struct Checker<'a> {
 }
 
 impl Checker<'_> {
-    fn check(&self, finding: &mut Finding) {
-        let check_option = |option: Remedy| match option.command {
-            Some(command) => self.judge(&command).amend(option.action, command),
-            None => Some(option),
-        };
+    fn check(&self, finding: &mut MergedFinding) {
+        let check_option =
+            |option: Remedy| match option.command.as_ref().map_or(Verdict::Safe, |command| self.judge(command)) {
+                Verdict::Safe => Some(option),
+                Verdict::Needless => None,
+                Verdict::Withheld(why) => Some(option.withheld(&why)),
+            };
         finding.options = finding.options.drain(..).filter_map(check_option).collect();
         let Some(command) = finding.next.take() else { return };
-        let verdict = self.judge(&command);
-        if matches!(verdict, Verdict::Safe) {
-            finding.next = Some(command);
-        } else {
+        match self.judge(&command) {
+            Verdict::Safe => finding.next = Some(command),
+            Verdict::Needless => {}
             // Only an option can have a reason.
-            finding.options.splice(..0, verdict.amend(command::summary(&command), command));
+            Verdict::Withheld(why) => finding.options.insert(0, Remedy::new(command.action(), None).withheld(&why)),
         }
     }
 
-    fn judge(&self, text: &str) -> Verdict {
-        let Some(commands) = Command::parse_all(text) else { return unknown_effect() };
-        let changes: Vec<&Command> = commands.iter().filter(|command| command.is_change()).collect();
-        if let Some(why) = changes.iter().find_map(|command| self.obstacle(command)) {
+    fn judge(&self, command: &Command) -> Verdict {
+        if command.calls.iter().all(|call| matches!(call, Call::Read(..) | Call::Exec { .. })) {
+            return Verdict::Safe;
+        }
+        if let Some(why) = command.calls.iter().find_map(|call| self.obstacle(call)) {
             return Verdict::Withheld(why);
         }
-        match changes[..] {
-            [] => Verdict::Safe,
-            [only] if only.is_plugin() && FROM_JOURNAL.contains(&self.finding.code) => Verdict::Safe,
-            [only] if only.is_plugin() => Proposal::of(only).map_or_else(unknown_effect, |one| self.plan(&one)),
-            _ => self.simulate(&changes),
+        match &command.calls[..] {
+            [Call::Plugin(..)] if FROM_JOURNAL.contains(&self.finding.code) => Verdict::Safe,
+            [Call::Plugin(_, request)] => self.plan(request),
+            calls => self.simulate(calls),
         }
     }
 
-    /// The reason against a command in the present findings. A later analysis would not show it: a finding ends with its data.
-    fn obstacle(&self, command: &Command) -> Option<String> {
-        let find = |codes: &[Code]| self.all.iter().find(|finding| codes.contains(&finding.code));
+    /// The reason against a call in the present findings. A later analysis would not show it: a finding ends with its data.
+    fn obstacle(&self, call: &Call) -> Option<String> {
+        let find = |code| self.all.iter().find(|finding| finding.code == code);
         let problems = || self.all.iter().filter(|finding| finding.severity != Severity::Note);
-        let loses_data = |finding: &&Finding| {
-            LOST_WITH_POD.contains(&finding.code) && command.replaces_pods()
-                || HARMFUL_START.contains(&finding.code) && command.starts_member()
-                || finding.code == Code::PrimaryRestartsEmpty && matches!(command.words()[..], ["stateful", "undo", ..])
+        let loses_data = |finding: &&MergedFinding| {
+            LOST_WITH_POD.contains(&finding.code) && replaces_pods(call)
+                || HARMFUL_START.contains(&finding.code) && starts_member(call)
+                || finding.code == Code::PrimaryRestartsEmpty && matches!(call, Call::Plugin(_, Request::Undo(_)))
         };
         if let Some(risk) = problems().find(loses_data) {
-            return Some(format!("not before the data is safe: {}", risk.code.as_str()));
+            return Some(format!("not before the data is safe: {}", risk.code));
         }
-        if self.has_unfinished_run && command.is_plugin() && !matches!(command.words()[1], "resume" | "undo") {
-            return Some("not before the unfinished run has ended, or is closed with `undo --abandon`".to_owned());
-        }
-        if self.may_start_second_primary && command.marks_out_of_service() {
+        let change = match call {
+            Call::Read(..) | Call::Exec { .. } | Call::Plugin(_, Request::Resume(_) | Request::Undo(_)) => return None,
+            Call::Plugin(..) => {
+                let why = "not before the unfinished run has ended, or is closed with `undo --abandon`";
+                return self.has_unfinished_run.then(|| why.to_owned());
+            }
+            Call::Change(_, change) => change,
+        };
+        if self.may_start_second_primary && matches!(change, Change::MarkOutOfService(_)) {
             return Some("not now: the member may be the former primary, and start as a second one".to_owned());
         }
-        let comes_first =
-            |one: &&Finding| command.starts_rollout() || command.deletes_data() && one.severity == Severity::Critical;
+        let (scales, starts_rollout) =
+            (matches!(change, Change::Scale { .. }), matches!(change, Change::RemovePartition(_)));
+        let comes_first = |one: &&MergedFinding| {
+            starts_rollout || matches!(change, Change::DeleteClaims(_)) && one.severity == Severity::Critical
+        };
         if let Some(problem) = problems().filter(|one| !one.code.is_precaution()).find(comes_first) {
-            return Some(format!("not while {}", problem.summary()));
+            return Some(format!("not while {}", problem.message.summary()));
         }
-        let by_autoscaler = find(&[Code::AutoscalerPresent]).filter(|_| command.scales());
-        let by_owner = find(&[Code::OwnedByOperator]).filter(|_| command.scales() || command.starts_rollout());
-        Some(format!("not with kubectl, which would be reverted: {}", by_autoscaler.or(by_owner)?.summary()))
+        let by_autoscaler = find(Code::AutoscalerPresent).filter(|_| scales);
+        let by_owner = find(Code::OwnedByOperator).filter(|_| scales || starts_rollout);
+        Some(format!("not with kubectl, which would be reverted: {}", by_autoscaler.or(by_owner)?.message.summary()))
     }
 
-    fn simulate(&self, changes: &[&Command]) -> Verdict {
+    fn simulate(&self, calls: &[Call]) -> Verdict {
         let mut snapshot = self.snapshot.around(self.set);
         let findings = |snapshot: &Snapshot| analyze(snapshot, self.criteria).into_iter().flat_map(|one| one.findings);
         let known: Vec<Code> = findings(&snapshot).map(|finding| finding.code).chain(EXPECTED).collect();
-        if let Err(why) = changes.iter().try_for_each(|command| effect::apply(command, &mut snapshot)) {
+        if let Err(why) = calls.iter().try_for_each(|call| effect::apply(call, &mut snapshot)) {
             return Verdict::Withheld(format!("not now: {why}"));
         }
         // Of the precautions, only those about PDBs follow from a command itself.
         let is_acute = |code: Code| !code.is_precaution() || matches!(code, Code::PdbBlocks | Code::PdbsOverlap);
-        let is_trouble = |one: &Finding| {
+        let is_trouble = |one: &MergedFinding| {
             one.severity == Severity::Critical
                 || one.severity == Severity::Warning && one.is_cause() && is_acute(one.code)
         };
-        let remains = |one: &Finding| one.reference() == self.finding && MENDED_AT_ONCE.contains(&one.code);
+        let remains = |one: &MergedFinding| one.reference() == self.finding && MENDED_AT_ONCE.contains(&one.code);
         match findings(&snapshot).find(|one| remains(one) || is_trouble(one) && !known.contains(&one.code)) {
-            Some(new) => Verdict::Withheld(format!("not now: afterwards, {}", new.summary())),
+            Some(new) => Verdict::Withheld(format!("not now: afterwards, {}", new.message.summary())),
             None => Verdict::Safe,
         }
     }
 }
 
-fn unknown_effect() -> Verdict {
-    Verdict::Withheld(format!("not now: {}", effect::UNKNOWN))
+/// Whether pods of the database are deleted and created again.
+fn replaces_pods(call: &Call) -> bool {
+    matches!(call, Call::Change(_, Change::DeletePod(_) | Change::MarkOutOfService(_) | Change::RemovePartition(_)))
+}
+
+/// Whether a member that is down may start.
+fn starts_member(call: &Call) -> bool {
+    match call {
+        Call::Read(..) | Call::Exec { .. } => false,
+        Call::Plugin(_, request) => {
+            matches!(request, Request::Migrate(_) | Request::Finish(_) | Request::Rebuild(_) | Request::Resize { .. })
+        }
+        Call::Change(_, change) => matches!(
+            change,
+            Change::DeletePod(_)
+                | Change::DeleteAttachment(_)
+                | Change::Uncordon(_)
+                | Change::MarkOutOfService(_)
+                | Change::ReturnToService(_)
+                | Change::RemoveTaint { .. }
+                | Change::UnfenceVolume(_)
+        ),
+    }
 }

@@ -1,66 +1,14 @@
 //! Plans the commands of this program, so that none is shown that would be refused.
 
-use super::command::Command;
 use super::{Checker, Verdict};
 use crate::analyze::Criteria;
-use crate::analyze::report::{Report, Safe};
+use crate::analyze::facts::Safe;
+use crate::analyze::report::Report;
 use crate::engine;
-use crate::model::{Objection, ObjectionKind, Overrides, PodName, Rule, Snapshot, Uid, WorkloadName};
-use crate::phrase::kubectl;
+use crate::model::{Command, Objection, ObjectionKind, Overrides, PodName, Request, Rule, Snapshot, Uid};
+
 use crate::plan::{Plan, RestartKind, Revert, RunId, StorageChange, VolumeChange};
 use crate::planner::{self, AcceptedLoss, Candidate, Migrate, Promote, Refusal, Restart, Situation, Strategy};
-use crate::wire::parse_bytes;
-
-/// A change by this program that a finding suggests.
-pub(super) enum Proposal {
-    /// `promote --failover`.
-    Failover,
-    /// `promote --to` the primary, or `promote` if there is none.
-    Repair(Option<PodName>),
-    /// `migrate`, or `rebuild`.
-    Migrate(PodName, Strategy),
-    /// `resize --size`, with the size in bytes and the value of `--pvc`.
-    Resize(WorkloadName, u64, Option<String>),
-    /// `migrate --finish`.
-    Finish(PodName),
-    /// `rollout`, with the StatefulSet and the revision of `--to-revision`.
-    Rollout(Option<(WorkloadName, String)>),
-    /// `rollout --hold`.
-    Hold,
-}
-
-impl Proposal {
-    fn verb(&self) -> &'static str {
-        match self {
-            Self::Failover => "promote --failover",
-            Self::Repair(_) => "promote",
-            Self::Migrate(_, Strategy::Rebuild) => "rebuild",
-            Self::Migrate(..) => "migrate",
-            Self::Resize(..) => "resize",
-            Self::Finish(_) => "migrate --finish",
-            Self::Rollout(_) | Self::Hold => "rollout",
-        }
-    }
-
-    pub(super) fn of(command: &Command) -> Option<Self> {
-        Some(match command.words()[1..] {
-            ["promote", _, "--failover"] => Self::Failover,
-            ["promote", _] => Self::Repair(None),
-            ["promote", _, "--to", primary] => Self::Repair(Some(primary.into())),
-            ["migrate", pod] => Self::Migrate(pod.into(), Strategy::Auto),
-            ["resize", set, "--size", size] => Self::Resize(set.into(), parse_bytes(size)?, None),
-            ["resize", set, "--size", size, "--pvc", name] => {
-                Self::Resize(set.into(), parse_bytes(size)?, Some(name.to_owned()))
-            }
-            ["rebuild", pod] => Self::Migrate(pod.into(), Strategy::Rebuild),
-            ["migrate", pod, "--finish"] => Self::Finish(pod.into()),
-            ["rollout", _] => Self::Rollout(None),
-            ["rollout", set, "--to-revision", revision] => Self::Rollout(Some((set.into(), revision.to_owned()))),
-            ["rollout", _, "--hold"] => Self::Hold,
-            _ => return None,
-        })
-    }
-}
 
 /// Adds the command for a switchover to the reason why the primary is not safe to stop, if a candidate is eligible.
 pub(super) fn suggest_switchover(
@@ -80,13 +28,14 @@ pub(super) fn suggest_switchover(
     let situation = Situation::new(&snapshot, &head.uid, container, criteria);
     let candidates = situation.and_then(|situation| planner::candidates(&situation, &Promote::default()).ok());
     if candidates.iter().flatten().any(Candidate::is_eligible) {
-        blocker.next = Some(kubectl("stateful promote {} -n {}", &[&head.name, &head.namespace]));
+        let switchover = Request::Promote { database: head.name.clone(), to: None };
+        blocker.next = Some(Command::plugin(&head.namespace, switchover).to_string());
     }
 }
 
 impl Checker<'_> {
     /// Plans a proposal. An override is the user's decision after reading the refusal, so none is suggested.
-    pub(super) fn plan(&self, proposal: &Proposal) -> Verdict {
+    pub(super) fn plan(&self, proposal: &Request) -> Verdict {
         let Some(objections) = self.objections(proposal) else { return Verdict::Needless };
         match (objections.iter().find(|one| !one.can_be_overridden()), objections.first()) {
             (Some(Objection { measured, hint, .. }), _) => {
@@ -94,7 +43,7 @@ impl Checker<'_> {
                 Verdict::Withheld(format!("not with this plugin now: {measured}{hint}"))
             }
             (None, Some(first)) => {
-                Verdict::Withheld(format!("`{}` refuses that without an override: {}", proposal.verb(), first.measured))
+                Verdict::Withheld(format!("`{}` refuses that without an override: {}", proposal.name(), first.measured))
             }
             (None, None) => Verdict::Safe,
         }
@@ -105,24 +54,27 @@ impl Checker<'_> {
     }
 
     /// The reasons against a proposal; `None` if it does not apply to any member.
-    fn objections(&self, proposal: &Proposal) -> Option<Vec<Objection>> {
+    fn objections(&self, proposal: &Request) -> Option<Vec<Objection>> {
         let situation = self.situation(self.set)?;
         let (id, now) = (RunId(String::new()), self.snapshot.taken_at);
         let promoted = |request: &Promote| self.situation(&planner::promoted_set(&situation, request).meta.uid);
         let last_promoted = self.snapshot.last_promoted.get(self.set).cloned();
         let of_member = |pod: &PodName| self.situation(&situation.set_of(pod.as_str()).meta.uid);
+        let migration =
+            |pod, request| Some(objections_to(planner::migrate(&of_member(pod)?, pod, &request, id.clone(), now)));
         match proposal {
-            Proposal::Migrate(pod, strategy) => {
-                let request =
-                    Migrate { strategy: *strategy, may_stay: *strategy == Strategy::Rebuild, ..Migrate::default() };
-                Some(objections_to(planner::migrate(&of_member(pod)?, pod, &request, id, now)))
+            Request::Migrate(pod) => migration(pod, Migrate::default()),
+            Request::Rebuild(pod) => {
+                migration(pod, Migrate { strategy: Strategy::Rebuild, may_stay: true, ..Migrate::default() })
             }
+            // Only a journal could object, and a snapshot has none.
+            Request::Resume(_) | Request::Undo(_) => Some(Vec::new()),
             // A cleanup is not urgent: its command tells the user to wait.
-            Proposal::Finish(pod) => {
+            Request::Finish(pod) => {
                 let objections = objections_to(planner::finish(&of_member(pod)?, pod, &Overrides::default(), id, now));
                 Some(objections.into_iter().filter(|one| one.kind != ObjectionKind::Transient).collect())
             }
-            Proposal::Repair(primary) => {
+            Request::Promote { to: primary, .. } => {
                 let request = Promote { last_promoted, ..Promote::default() };
                 let situation = promoted(&request)?;
                 let members =
@@ -132,17 +84,17 @@ impl Checker<'_> {
                     .filter_map(|to| planner::repair(&situation, &to, &request, None, id.clone(), now).transpose());
                 plans.map(objections_to).min_by_key(Vec::len)
             }
-            Proposal::Rollout(revert) => {
+            Request::Rollout { set, revision } => {
                 // A snapshot has no revisions, but the pods have their images.
-                let revert = revert.clone().map(|(set, to)| {
+                let revert = revision.clone().map(|to| {
                     let pod = self.snapshot.pods.iter().find(|pod| pod.revision() == Some(&to));
                     let images = pod.iter().flat_map(|pod| &pod.containers).map(|one| one.image.clone()).collect();
-                    (Revert { set, images, passed: Vec::new(), from: None }, to)
+                    (Revert { set: set.clone(), images, passed: Vec::new(), from: None }, to)
                 });
                 let rolling = planner::select_pods(&situation, RestartKind::Rollout, None, revert);
                 Some(rollout_objections(&situation, &Restart { rolling, overrides: Overrides::default() }))
             }
-            Proposal::Resize(name, bytes, template) => {
+            Request::Resize { set: name, bytes, template } => {
                 let set = situation.statefulsets().find(|set| set.name() == *name)?;
                 let (situation, template) = (
                     self.situation(&set.meta.uid)?,
@@ -153,12 +105,12 @@ impl Checker<'_> {
                     Some(StorageChange::new(set.name(), VolumeChange { template, bytes: Some(*bytes), class: None }));
                 Some(rollout_objections(&situation, &Restart { rolling, overrides: Overrides::default() }))
             }
-            Proposal::Hold => {
+            Request::HoldRollout(_) => {
                 let rolling = planner::select_pods(&situation, RestartKind::Canary, None, None);
                 Some(rollout_objections(&situation, &Restart { rolling, overrides: Overrides::default() }))
             }
             // The plan itself needs the data loss, which only the command measures.
-            Proposal::Failover => {
+            Request::Failover(_) => {
                 let request = Promote { failover: Some(AcceptedLoss::Confirm), last_promoted, ..Promote::default() };
                 match planner::candidates(&promoted(&request)?, &request) {
                     Ok(candidates) => candidates.into_iter().next().map(|best| best.objections),

@@ -1,77 +1,40 @@
-//! Turns a snapshot into reports. No I/O.
+//! Finds out the state of the databases in a snapshot. No I/O.
 //!
 //! ```text
-//! Snapshot -> Index       lookups
-//!          -> SetContext  one StatefulSet with its ordinals; a database has one or more
-//!          -> Topology    the members of the database, as their engine reports them
-//!          -> Report      for each StatefulSet: rows, headline, orphaned PVCs
-//!                         findings: one file per kind of object
-//!                         advice, causes: what a finding means, and which findings it explains
-//!                         safety: whether an ordinal is safe to stop
+//! Snapshot -> facts     what is the case: databases, members and their roles, volumes, what is safe to stop
+//!          -> findings  what is wrong with which object, what explains it, and what to do
+//!          -> report    both for `status`, with equal findings merged; the planner never reads it
 //! ```
 
-pub mod report;
-
-mod advice;
-mod attachments;
-mod causes;
-mod claims;
-mod context;
-mod copies;
-mod empty_primary;
-mod evidence;
+pub mod facts;
 mod findings;
-mod gaps;
-mod grouping;
-mod head;
-mod idle;
-mod index;
-mod members;
 mod names;
-mod node_access;
-mod nodes;
-mod obstacles;
-mod ordinals;
-mod owners;
-mod pdbs;
-mod placement;
-mod pods;
-mod policies;
-mod replication;
-mod role_reset;
-mod rollout;
-mod rows;
-mod runs;
-mod safety;
-mod scaled_away;
-mod services;
-mod slots;
-mod state;
+pub mod report;
 #[cfg(test)]
 pub(crate) mod tests;
-mod usage;
-mod verdict;
-mod volumes;
-mod writes;
 
-pub use evidence::{crashed_containers, has_troubled_pod};
-pub use grouping::{group_all, group_by_links, group_by_objects};
-pub(crate) use index::selects_labels;
-pub(crate) use owners::gitops_owner;
-pub use owners::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
-pub(crate) use replication::find_diverged;
-pub(crate) use role_reset::is_for_primary;
+pub use facts::grouping::{group_all, group_by_links, group_by_objects};
+pub(crate) use facts::index::selects_labels;
+pub(crate) use facts::leadership::find_diverged;
+pub(crate) use facts::owners::gitops_owner;
+pub use facts::owners::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
+pub(crate) use facts::reach::volume_nodes_hint;
+pub(crate) use facts::role_reset::is_for_primary;
+pub(crate) use facts::state::{broken_reason, start_failure};
+pub(crate) use findings::database::writes::{
+    POD_NAME_LABEL, is_for_writes, is_named_for_reads, is_primary_label, is_replica_label,
+};
+pub use findings::evidence::{crashed_containers, has_troubled_pod};
 
-pub(crate) use state::{broken_reason, start_failure};
-pub(crate) use writes::{POD_NAME_LABEL, is_for_writes, is_named_for_reads, is_primary_label, is_replica_label};
+use itertools::Itertools;
 
-use crate::model::{Node, Recognised, Snapshot, Topology, Volume, Workload};
-use context::{DatabaseContext, SetContext};
-use findings::Findings;
-use index::Index;
-use replication::ReplicationState;
+use crate::model::{Finding, Recognised, Snapshot, Topology, Uid, Workload};
+use facts::context::{DatabaseContext, SetContext};
+use facts::index::Index;
+use facts::leadership::ReplicationState;
+use facts::safety::SafetyCheck;
+use facts::{Facts, copies, ephemeral, head, members, revisions, rows, verdict};
 use report::Report;
-use safety::SafetyCheck;
 
 /// Options of the user that change the findings.
 #[derive(Clone, Debug)]
@@ -85,21 +48,10 @@ pub struct Criteria {
 /// Default of `--max-lag`: one WAL segment of PostgreSQL, which its switchover tools tolerate as well.
 pub const DEFAULT_MAX_LAG_BYTES: u64 = 16 * 1024 * 1024;
 
-/// The node that a volume is pinned to, if it is exactly one.
-pub(crate) fn pinned_node(snapshot: &Snapshot, volume: &Volume) -> Option<String> {
-    node_access::pinned_node(&Index::new(snapshot), volume)
-}
-
-/// The nodes that a volume is pinned to, "node node-1", if `node` is not among them.
-pub(crate) fn volume_nodes_hint(volume: &Volume, node: &Node) -> Option<String> {
-    let is_accessible = volume.node_terms.is_empty() || volume.node_terms.iter().any(|term| term.matches(node));
-    (!is_accessible).then(|| node_access::describe_affinity(volume))
-}
-
-/// Analyses every StatefulSet of the snapshot, in the order of their databases.
+/// Reports on every StatefulSet of the snapshot, in the order of their databases.
 pub fn analyze(snapshot: &Snapshot, criteria: &Criteria) -> Vec<Report> {
     let analysis = Analysis::new(snapshot, criteria);
-    snapshot.databases().iter().flat_map(|sets| analysis.database(sets).reports).collect()
+    snapshot.databases().iter().flat_map(|sets| Report::of_sets(analysis.database(sets).sets)).collect()
 }
 
 /// Analyses the databases of a snapshot one at a time, so that not all reports are in memory at once.
@@ -125,13 +77,28 @@ impl<'a> Analysis<'a> {
     }
 }
 
-/// The reports of a database, with its members.
+/// The facts of a database, with its members.
 #[derive(Clone, Debug)]
 pub struct AnalysedDatabase {
     /// One for each StatefulSet. Each has the findings about the database as a whole.
-    pub reports: Vec<Report>,
+    pub sets: Vec<Facts>,
     /// The members as the engine reports them.
     pub topology: Topology,
+}
+
+impl AnalysedDatabase {
+    /// The facts of one StatefulSet with the rows of the whole database, and the most important findings first.
+    pub fn seen_from(mut self, set: &Uid) -> Option<(Facts, Topology)> {
+        let rows = self.sets.iter_mut().flat_map(|set| std::mem::take(&mut set.rows)).collect();
+        let mut own = self.sets.into_iter().find(|one| one.head.uid == *set)?;
+        own.findings.sort_by(|one, other| rank(one).cmp(&rank(other)));
+        let findings = own.findings.into_iter().unique_by(|finding| (finding.reference(), finding.wording())).collect();
+        Some((Facts { rows, findings, ..own }, self.topology))
+    }
+}
+
+fn rank(finding: &Finding) -> impl Ord {
+    findings::rank(finding.is_cause(), finding.severity, finding.code, &finding.subject)
 }
 
 fn analyse(
@@ -142,57 +109,28 @@ fn analyse(
 ) -> AnalysedDatabase {
     topology.parts.extend(copies::replica_parts(database, &topology, criteria.max_lag_bytes));
     let replication = ReplicationState::new(database, &topology);
-    let report = |set| assemble(database, set, recognised.clone(), &topology, &replication, criteria);
-    let (mut reports, mut findings): (Vec<Report>, Vec<Findings>) = database.sets.iter().map(report).unzip();
-    causes::link(database, &topology, &mut findings);
-    let (alarm, safe_to_stop) = verdict::describe(database, &topology, &replication, &reports);
-    for (report, findings) in reports.iter_mut().zip(findings::finish(findings)) {
-        report.head.verdict = format!("{alarm}{safe_to_stop}");
-        report.head.alarm.clone_from(&alarm);
-        report.findings = findings;
+    let of_set = |context| {
+        let facts = facts_of(database, context, recognised, &topology, &replication);
+        Facts { findings: findings::find(database, context, &facts, &topology, &replication, criteria), ..facts }
+    };
+    let mut sets: Vec<Facts> = database.sets.iter().map(of_set).collect();
+    findings::causes::link(database, &topology, &mut sets);
+    let verdict = verdict::describe(database, &topology, &replication, &sets);
+    for set in &mut sets {
+        set.head.verdict = verdict.clone();
     }
-    AnalysedDatabase { reports, topology }
+    AnalysedDatabase { sets, topology }
 }
 
-/// The report of a StatefulSet, and its findings apart: their causes may be in another StatefulSet.
-fn assemble<'a>(
+/// The facts of a StatefulSet, without the findings and the verdict.
+fn facts_of<'a>(
     database: &DatabaseContext<'a>,
     context: &SetContext<'a>,
-    recognised: Recognised,
+    recognised: &Recognised,
     topology: &Topology,
     replication: &ReplicationState<'_>,
-    criteria: &Criteria,
-) -> (Report, Findings) {
-    let rollout = rollout::of(context);
-    let orphaned_claims = ordinals::orphaned_claims(context);
-    let mut findings = Findings::default();
-    rollout::find_set(context, &mut findings);
-    rollout::find(context, &rollout, (&recognised.engine, topology), &mut findings);
-    ordinals::find(context, &mut findings);
-    ordinals::find_orphaned(context, topology, &orphaned_claims, &mut findings);
-    scaled_away::find(database, context, topology, &orphaned_claims, &mut findings);
-    claims::find(context, &mut findings);
-    volumes::find(context, &mut findings);
-    attachments::find(context, &mut findings);
-    nodes::find(context, &mut findings);
-    usage::find(context, &mut findings);
-    pods::find(context, &recognised.engine, &mut findings);
-    policies::find(context, &mut findings);
-    policies::find_data_without_claim(database, context, &recognised, topology, &mut findings);
-    services::find(context, topology, &mut findings);
-    pdbs::find(context, &mut findings);
-    pdbs::find_controllers(context, topology, &mut findings);
-    placement::find(database, context, &mut findings);
-    replication::find(database, topology, replication, criteria, &mut findings);
-    replication::find_unresponsive(context, &recognised, topology, &mut findings);
-    obstacles::find(database, &recognised, topology, &mut findings);
-    empty_primary::find(database, context, &recognised.engine, topology, &mut findings);
-    writes::find(database, context, &recognised.engine, topology, &mut findings);
-    runs::find(context, topology, &mut findings);
-    gaps::find(context, &recognised, &mut findings);
-    idle::find(context, topology, &mut findings);
-    advice::apply(database, context, &recognised.engine, topology, &mut findings);
-    let data_without_pvc = policies::ephemeral_data(context, &recognised, topology).is_some();
+) -> Facts {
+    let rollout = revisions::rollout(context);
     let safety = SafetyCheck {
         database,
         context,
@@ -200,9 +138,9 @@ fn assemble<'a>(
         topology,
         replication,
         rollout: &rollout,
-        data_without_pvc,
+        data_without_pvc: ephemeral::ephemeral_data(context, recognised, topology).is_some(),
     };
-    let rows: Vec<_> = context.ordinals.iter().map(|ordinal| rows::row(context, topology, ordinal, &safety)).collect();
-    let head = head::head(context, recognised, topology, rollout);
-    (Report { head, rows, orphaned_claims, findings: Vec::new() }, findings)
+    let rows = context.ordinals.iter().map(|ordinal| rows::row(context, topology, ordinal, &safety)).collect();
+    let head = head::head(context, recognised.clone(), topology, rollout);
+    Facts { head, rows, orphaned_claims: rows::orphaned_claims(context), findings: Vec::new() }
 }

@@ -10,6 +10,7 @@ use super::Context;
 use super::engine_args::ProbeArgs;
 use super::namespace_args::parse_names;
 use crate::advise;
+use crate::analyze::report::Report;
 use crate::analyze::{AnalysedDatabase, Analysis, Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, Scope};
 use crate::collect::{Collected, Diagnostics, Keep, ReadRequest, probe_members, read_cluster, read_diagnostics};
@@ -124,7 +125,8 @@ fn redacted_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<ProbeOutpu
         let mut database = snapshot.around(&sets[0].meta.uid);
         engine::redact(outputs.cloned().collect(), |outputs| {
             database.probes = outputs;
-            let AnalysedDatabase { mut reports, topology } = Analysis::new(&database, &criteria).database(&sets);
+            let AnalysedDatabase { sets, topology } = Analysis::new(&database, &criteria).database(&sets);
+            let mut reports = Report::of_sets(sets);
             advise::check_commands(&database, &criteria, request.container.as_deref(), &mut reports);
             (reports, topology)
         })

@@ -300,7 +300,7 @@ impl<'a> StatusView<'a> {
         let criteria = self.criteria();
         let analysis = Analysis::new(snapshot, &criteria);
         let mut doubts = Vec::new();
-        let databases = snapshot.databases().into_iter().map(|sets| analysis.database(&sets).reports);
+        let databases = snapshot.databases().into_iter().map(|sets| Report::of_sets(analysis.database(&sets).sets));
         let databases = databases.inspect(|reports| doubts.extend(self.args.check.then(|| doubt(reports)).flatten()));
         let wide = if self.args.output == Some(Output::Wide) { Width::Wide } else { Width::Default };
         let layout = Layout { width: wide, no_headers: self.args.no_headers };
@@ -326,7 +326,7 @@ impl<'a> StatusView<'a> {
             Some(Output::Wide) | None => {
                 let is_same = |one: &Report, other: &Report| {
                     one.head.namespace == other.head.namespace
-                        && one.head.database_display() == other.head.database_display()
+                        && one.head.database_subject() == other.head.database_subject()
                 };
                 let screens: Vec<String> =
                     reports.chunk_by(is_same).map(|sets| status::render(sets, layout, screen)).collect();
@@ -417,7 +417,7 @@ impl<'a> StatusView<'a> {
 /// Why a database fails `--check`, with its name.
 fn doubt(reports: &[Report]) -> Option<String> {
     let report = Report::of_database(reports);
-    Some(format!("{} in {}: {}", report.head.database_display(), report.head.namespace, report.doubt()?))
+    Some(format!("{} in {}: {}", report.head.database_subject(), report.head.namespace, report.doubt()?))
 }
 
 /// The last screen of `--watch`, and its time.

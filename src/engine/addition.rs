@@ -2,8 +2,9 @@
 
 use super::voting_group::non_member_finding;
 use super::{Engine, MemberServer, ProbeAnswers, etcd, mysql, postgres};
-use crate::model::{ClaimPolicy, Code, Finding, Objection, Pod, PodName, Rule, Severity, Workload};
-use crate::phrase::kubectl;
+use crate::model::{
+    Change, ClaimPolicy, Code, Command, Finding, Objection, Pod, PodName, Rule, Severity, Variant, Workload,
+};
 use crate::plan::Step;
 
 /// The addition of a member.
@@ -111,15 +112,9 @@ pub(super) fn unlisted_member(engine: &str, pod: &PodName) -> Finding {
 
 /// The finding for a member that has not found the others, usually after it has started on an empty volume.
 pub(super) fn separate_cluster(engine: &str, pod: &PodName, evidence: &str) -> Finding {
-    let subject = format!("pod/{pod}");
     let command = manual_command(engine).map(|command| format!(" (`{command}`)")).unwrap_or_default();
-    Finding::new(
-        Severity::Critical,
-        Code::SeparateCluster,
-        &subject,
-        format!("{subject} is a cluster of its own: {evidence}"),
-    )
-    .why("its clients do not see the data of the other members, and their writes exist only there")
+    Finding::new(Severity::Critical, Code::SeparateCluster, pod, "is a cluster of its own").evidence(evidence)
+    .variant(Variant::Founder).why("its clients do not see the data of the other members, and their writes exist only there")
     .option(
         format!(
             "if the other members have the data, save the writes of this one, then empty it and add it to them{command}"
@@ -172,12 +167,12 @@ pub fn needs_launch_settings(engine: &Engine) -> bool {
 }
 
 /// The command that stops pods which are no members. `None` if it would also stop a member, or delete PVCs.
-pub(super) fn scale_back_command(workload: &Workload, non_members: &[PodName]) -> Option<String> {
+pub(super) fn scale_back_command(workload: &Workload, non_members: &[PodName]) -> Option<Command> {
     let is_member = |ordinal: &u32| !non_members.contains(&workload.pod_name(*ordinal));
     let replicas = workload.ordinals().take_while(is_member).count();
     let is_safe = replicas > 0
         && replicas == workload.ordinals().filter(is_member).count()
         && workload.when_scaled == ClaimPolicy::Retain;
-    let meta = &workload.meta;
-    is_safe.then(|| kubectl("scale statefulset {} --replicas {} -n {}", &[&meta.name, &replicas, &meta.namespace]))
+    let scale = Change::Scale { set: workload.name(), replicas: replicas.try_into().ok()? };
+    is_safe.then(|| Command::change(&workload.meta.namespace, scale))
 }

@@ -94,15 +94,10 @@ fn member(pod: &Pod, peer: &Result<Peer, String>) -> Member {
 
 /// A member that is running but takes no part in the cluster.
 fn outside_cluster(pod: &Pod, peer: &Peer) -> Finding {
-    let subject = format!("pod/{}", pod.meta.name);
     let state = peer.shown_as.as_deref().unwrap_or("not a member");
-    Finding::new(
-        Severity::Warning,
-        Code::MemberNotServing,
-        &subject,
-        format!("{subject} is running but takes no part in the cluster: {state}"),
-    )
-    .why("its data is unavailable")
+    Finding::new(Severity::Warning, Code::MemberNotServing, pod, "is running but takes no part in the cluster")
+        .evidence(state)
+        .why("its data is unavailable")
 }
 
 /// Returns the version if all members have the same.

@@ -16,15 +16,10 @@ pub(super) fn data_without_writes(
         *all.entry(name).or_default() |= is_writable;
     }
     let names: Vec<String> = all.into_iter().filter_map(|(name, is_writable)| (!is_writable).then_some(name)).collect();
-    let subject = workload.database_display();
+    let subject = workload.database_subject();
     (!names.is_empty()).then(|| {
-        Finding::new(
-            Severity::Critical,
-            Code::DataUnserved,
-            &subject,
-            format!("{subject} accepts no writes to {}", few(&names)),
-        )
-        .why("too few replicas are available")
+        Finding::new(Severity::Critical, Code::DataUnserved, &subject, format!("accepts no writes to {}", few(&names)))
+            .why("too few replicas are available")
     })
 }
 
@@ -36,7 +31,7 @@ mod tests {
     fn data_is_served_if_one_member_reports_so() {
         let message = |reports: &[(&str, bool)]| {
             let reports = reports.iter().map(|(name, is_writable)| ((*name).to_owned(), *is_writable));
-            data_without_writes(&Workload::default(), reports).map(|finding| finding.message)
+            data_without_writes(&Workload::default(), reports).map(|finding| finding.message())
         };
         assert_eq!(message(&[("a", true), ("b", false), ("b", true), ("a", false)]), None);
         let found = message(&[("b", false), ("c", true), ("a", false), ("b", false)]);

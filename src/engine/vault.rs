@@ -13,8 +13,8 @@ use super::script::{change_argv, single_probe};
 use super::sections::Sections;
 use super::voting_group::{MemberReport, RaftRole, RoleNames, VoterRemoval, VotingGroup, VotingMember, host};
 use super::{Engine, RemovalMethod, Resync};
-use crate::model::{Code, Finding, Known, Pod, ProbeOutput, Severity, Topology, Workload};
-use crate::phrase::kubectl;
+use crate::model::{Call, Code, Command, Finding, Known, Pod, PodName, ProbeOutput, Severity, Topology, Workload};
+use crate::phrase::command;
 
 /// How a workload is recognised as Vault.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -146,10 +146,7 @@ fn read_all(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Vec<Result<Answer, Strin
         let peers = if external_storage {
             Err(format!("data is stored in {}", one_line(&status.storage_type)))
         } else if sections.text("peers").is_err() {
-            Err(format!(
-                "listing peers needs a token: run `{}` in a pod",
-                crate::phrase::command("{} login", &[&program])
-            ))
+            Err(format!("listing peers needs a token: run `{}` in a pod", command("{} login", &[&program])))
         } else {
             sections.json("peers")
         };
@@ -175,7 +172,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
             .map(one_line);
         if let Ok(Answer { program, status: Status { sealed: true, .. }, .. }) = answer {
             member.shown_as = Some("sealed".to_owned());
-            let finding = sealed_finding(workload, member.pod.as_str(), program);
+            let finding = sealed_finding(workload, &member.pod, program);
             topology.findings.retain(|one| one.subject != finding.subject);
             topology.findings.push(finding);
         }
@@ -184,11 +181,12 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
 }
 
 /// A server that must be unsealed, as after every start without auto-unseal.
-fn sealed_finding(workload: &Workload, pod: &str, program: &str) -> Finding {
-    let subject = format!("pod/{pod}");
-    Finding::new(Severity::Warning, Code::MemberNotServing, &subject, format!("{subject} is sealed"))
+fn sealed_finding(workload: &Workload, pod: &PodName, program: &str) -> Finding {
+    let target = command("-it -n {} {}", &[&workload.meta.namespace, pod]);
+    let unseal = Call::Exec { target, program: command("{} operator unseal", &[&program]) };
+    Finding::new(Severity::Warning, Code::MemberNotServing, pod, "is sealed")
         .why("it serves no requests and does not count for the quorum until it is unsealed")
-        .next(kubectl("exec -it -n {} {} -- {} operator unseal", &[&workload.meta.namespace, &pod, &program]))
+        .next(Command::from(unseal))
 }
 
 fn voting_group<'a>(pods: &[&'a Pod], answers: &[Result<Answer, String>]) -> VotingGroup<'a> {
@@ -270,8 +268,11 @@ mod tests {
         let topology = read(&ENGINE, &pods, &outputs);
         assert_eq!((topology.title.as_deref(), without_pod(&topology)), (Some("OpenBao"), Some(vec!["openbao-3"])));
         assert_eq!(shown_states(&topology), [Some("active"), Some("standby"), Some("sealed")]);
-        let unseal = topology.findings.iter().find_map(|finding| finding.next.as_deref());
-        assert!(unseal.is_some_and(|command| command.ends_with(" openbao-2 -- bao operator unseal")), "{unseal:?}");
+        let unseal = topology.findings.iter().find_map(|finding| Some(finding.next.as_ref()?.to_string()));
+        assert!(
+            unseal.as_ref().is_some_and(|command| command.ends_with(" openbao-2 -- bao operator unseal")),
+            "{unseal:?}"
+        );
     }
 
     #[test]

@@ -318,6 +318,7 @@ impl Journals<'_> {
             workload: self.others.iter().find(|other| other.name == set.name).unwrap_or(&self.workload).uid.clone(),
             summary,
             changes,
+            is_migration: false,
             state,
         };
         let Some(stored) = found.unfinished() else {
@@ -360,7 +361,9 @@ impl Journals<'_> {
             planner::migration_state(run, snapshot).unwrap_or(RunState::NeedsResume)
         };
         let changes = run.lasting_effects().iter().map(ToString::to_string).collect();
-        Vec::from_iter(run.unfinished_summary().map(|summary| describe(&stored.workload, summary, changes, state)))
+        let is_migration = matches!(run.plan.goal, Goal::Migrate { .. });
+        let describe = |summary| UnfinishedRun { is_migration, ..describe(&stored.workload, summary, changes, state) };
+        Vec::from_iter(run.unfinished_summary().map(describe))
     }
 }
 

@@ -1,6 +1,8 @@
 //! The domain model. No I/O and no client; nothing here depends on how an object is stored or transmitted.
 
 mod attachment;
+mod code;
+mod command;
 mod finding;
 mod known;
 mod meta;
@@ -18,12 +20,15 @@ mod scheduling;
 mod script;
 mod snapshot;
 mod storage;
+mod subject;
 mod topology;
 mod unreachable;
 mod workload;
 
 pub use attachment::{Attachment, CsiDriver, CsiNode};
-pub use finding::{Code, Finding, FindingRef, Remedy, Severity};
+pub use code::{Code, Variant};
+pub use command::{Call, Change, Command, Flags, Request, Verb};
+pub use finding::{Finding, FindingRef, Form, Remedy, Severity, Wording};
 pub use known::Known;
 pub use meta::{Condition, Meta, OwnerReference, Requirement, Selector};
 pub use names::{
@@ -48,6 +53,7 @@ pub use storage::{
     Claim, ClaimReference, Expansion, NodeTerm, PROVISIONED_BY, RETAINED_DATA_LABEL, RETAINED_LABEL, ResizeStatus,
     RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL, StorageClass, Volume, VolumeUsage, copy_claim_name, retained_for,
 };
+pub use subject::{Nouns, Subject};
 pub use topology::{
     Authority, Lag, Member, Recognised, Role, RoleVariable, Sessions, Slot, SyncRule, SyncState, Topology,
 };

@@ -286,6 +286,8 @@ pub struct UnfinishedRun {
     pub summary: String,
     /// The steps that were started and that an undo would revert.
     pub changes: Vec<String>,
+    /// Whether it migrates or rebuilds a member, which its gate pod may keep from being scheduled.
+    pub is_migration: bool,
     /// What it needs.
     pub state: RunState,
 }

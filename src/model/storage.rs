@@ -21,7 +21,8 @@ pub const SUCCESSOR_LABEL: &str = "kubectl-stateful.io/successor";
 pub const SWAPPED_LABEL: &str = "kubectl-stateful.io/swapped";
 
 /// The data on a retained PV.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum RetainedData {
     /// The data before a migration that was completed.
     Superseded,
@@ -36,12 +37,7 @@ pub enum RetainedData {
 impl RetainedData {
     /// The value of [`RETAINED_DATA_LABEL`].
     pub fn word(self) -> &'static str {
-        match self {
-            Self::Superseded => "superseded",
-            Self::Copy => "copy",
-            Self::Rescued => "rescued",
-            Self::Unique => "unique",
-        }
+        self.into()
     }
 
     /// Reads the labels of a PV. Its data is superseded only while its successor among `volumes` is in use, or superseded itself. Unknown

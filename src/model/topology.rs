@@ -1,5 +1,7 @@
 //! The state that an engine reports of its members: roles, lag, sessions.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 
 use super::{Code, Finding, Known, Objection, Obstacle, Part, PodName, Workload};
@@ -34,6 +36,8 @@ pub struct Topology {
     pub slots: Vec<Slot>,
     /// Members without a pod in this database, by the engine's name.
     pub members_without_pod: Known<Vec<String>>,
+    /// The IDs by which the engine's own commands remove members, by the engine's names of these members.
+    pub member_ids: BTreeMap<String, String>,
     /// The names or addresses in the engine's own list of members, if [`Self::members_without_pod`] omits those that are up.
     pub listed_hosts: Vec<String>,
     /// The primary outside this database that all members replicate from, by the engine's name.
@@ -85,6 +89,7 @@ impl Topology {
             sync: None,
             slots: Vec::new(),
             members_without_pod: Known::unknown(why),
+            member_ids: BTreeMap::new(),
             listed_hosts: Vec::new(),
             upstream: None,
             title: None,
@@ -102,7 +107,7 @@ impl Topology {
 
     /// The engine's finding of a kind about the member of a pod.
     pub fn finding_about(&self, pod: &PodName, code: Code) -> Option<&Finding> {
-        self.findings.iter().find(|one| one.code == code && one.subject.strip_prefix("pod/") == Some(pod.as_str()))
+        self.findings.iter().find(|one| one.code == code && one.subject.is_pod(pod))
     }
 
     /// Whether the role of a pod's member is known.
@@ -145,6 +150,7 @@ impl Topology {
 /// The state of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Member {
     pub pod: PodName,
     /// The engine's name of the member, if it differs from the pod's.
@@ -165,6 +171,8 @@ pub struct Member {
     pub receiving: Option<Known<bool>>,
     /// The host from which it is configured to replicate, also while it is disconnected; `None` if the engine does not report one.
     pub source: Option<String>,
+    /// Whether a server responds at its source that has another history than the primary.
+    pub has_foreign_source: bool,
     /// The engine's name of its replication state: "streaming", "in archive recovery".
     pub replication: Option<String>,
     /// Whether replay is paused.
@@ -208,6 +216,7 @@ impl Member {
             lag: None,
             receiving: None,
             source: None,
+            has_foreign_source: false,
             replication: None,
             replay_paused: false,
             incomplete: None,
@@ -226,9 +235,10 @@ impl Member {
 }
 
 /// The role of a member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, strum::IntoStaticStr)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
+#[strum(serialize_all = "kebab-case")]
 pub enum Role {
     /// Accepts writes.
     Primary,
@@ -253,13 +263,7 @@ impl Role {
 
     /// The name of the role on screens.
     pub fn word(self) -> &'static str {
-        match self {
-            Self::Primary => "primary",
-            Self::Replica => "replica",
-            Self::StandbyLeader => "standby-leader",
-            Self::Peer => "peer",
-            Self::Detached => "detached",
-        }
+        self.into()
     }
 }
 

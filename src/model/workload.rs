@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{ContainerName, Meta, PodName, SchedulingRules, Selector, WorkloadName};
+use super::{ContainerName, Meta, PodName, SchedulingRules, Selector, Subject, WorkloadName};
 
 /// The annotation of a StatefulSet with the name of its database. It overrides every other evidence.
 pub const DATABASE_ANNOTATION: &str = "kubectl-stateful.io/database";
@@ -65,7 +65,12 @@ impl Workload {
 
     /// Its database in a sentence: `database/orders`, or `statefulset/db` if there is no other StatefulSet.
     pub fn database_display(&self) -> String {
-        self.database.as_ref().map_or_else(|| self.display(), |database| format!("database/{}", database.name))
+        self.database_subject().to_string()
+    }
+
+    /// The subject of findings about its database as a whole.
+    pub fn database_subject(&self) -> Subject {
+        self.database.as_ref().map_or_else(|| self.into(), |database| Subject::Database(database.name.clone()))
     }
 
     /// Whether both are the same StatefulSet, or belong to the same database.

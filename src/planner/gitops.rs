@@ -2,20 +2,20 @@
 
 use super::Situation;
 use crate::analyze::gitops_owner;
-use crate::model::{Code, Objection, Rule, Service};
+use crate::model::{Code, Finding, Objection, Rule, Service};
 
 /// Notes on controllers that may revert a change of the replicas: Argo CD, Flux, Helm and autoscalers.
 pub(super) fn revert_notes(situation: &Situation<'_>, to: u32) -> Vec<String> {
     let from = situation.workload.replicas;
-    let owner = situation.report.head.owner.as_ref().filter(|owner| owner.is_gitops);
+    let owner = situation.database.head.owner.as_ref().filter(|owner| owner.is_gitops);
     let owner = owner.map(|owner| {
         let source = owner.instead.as_deref().unwrap_or("its source");
         let when = if owner.reverts { "" } else { " with the next upgrade" };
         let direction = if from > to { "up" } else { "down" };
         format!("{} scales it {direction} to {from} again{when}, unless {source} is changed to {to}", owner.title)
     });
-    let scalers = situation.report.findings.iter().filter(|finding| finding.code == Code::AutoscalerPresent);
-    owner.into_iter().chain(scalers.map(|finding| finding.message.clone())).collect()
+    let scalers = situation.database.findings.iter().filter(|finding| finding.code == Code::AutoscalerPresent);
+    owner.into_iter().chain(scalers.map(Finding::message)).collect()
 }
 
 /// What Helm does with a selector that differs from its chart. Helm 4 applies on the server, where this program then owns the field.

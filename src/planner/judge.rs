@@ -6,8 +6,8 @@ use super::scale::{down, up};
 use super::{Situation, migrate, resize, restart};
 use crate::analyze::Criteria;
 use crate::model::{
-    AddressList, Code, HELPER_LABEL, Known, Measure, Node, NodeName, Objection, ObjectionKind, Outcome, Phase, Pod,
-    PodName, Probe, Resource, Rule, Snapshot, Verdict,
+    AddressList, Code, Finding, HELPER_LABEL, Known, Measure, Node, NodeName, Objection, ObjectionKind, Outcome, Phase,
+    Pod, PodName, Probe, Resource, Rule, Snapshot, Verdict,
 };
 use crate::plan::{Check, Effect, Goal, ObjectRef, Plan, RunId, VolumeChoice};
 
@@ -35,16 +35,15 @@ pub fn possible_other_primary(plan: &Plan, snapshot: &Snapshot, primary: &PodNam
 }
 
 fn possible_primary_except(situation: &Situation<'_>, pods: &[PodName]) -> Option<String> {
-    let mut others = situation.report.rows.iter().filter(|row| row.wanted && !pods.contains(&row.pod));
+    let mut others = situation.database.rows.iter().filter(|row| row.wanted && !pods.contains(&row.pod));
     let unknown = others.find(|row| row.role.value().is_none()).filter(|_| may_be_replaced(situation, pods));
     writable_replica_except(situation, pods).or(unknown.map(|row| format!("the role of {} is unknown", row.pod)))
 }
 
 fn writable_replica_except(situation: &Situation<'_>, pods: &[PodName]) -> Option<String> {
-    let is_other = |subject: &str| pods.iter().all(|pod| subject != format!("pod/{pod}"));
-    let found =
-        situation.report.findings.iter().find(|one| one.code == Code::ReplicaWritable && is_other(&one.subject));
-    found.filter(|_| may_be_replaced(situation, pods)).map(|one| one.message.clone())
+    let is_other = |one: &Finding| pods.iter().all(|pod| !one.subject.is_pod(pod));
+    let found = situation.database.findings.iter().find(|one| one.code == Code::ReplicaWritable && is_other(one));
+    found.filter(|_| may_be_replaced(situation, pods)).map(Finding::message)
 }
 
 fn may_be_replaced(situation: &Situation<'_>, pods: &[PodName]) -> bool {

@@ -1,7 +1,7 @@
 //! Reasons against a change that several commands share.
 
 use super::Situation;
-use crate::analyze::report::Rollout;
+use crate::analyze::facts::Rollout;
 use crate::model::{Code, Objection, ObjectionKind, Resource, Rule};
 use crate::phrase::kubectl;
 use crate::plan::Confirmation;
@@ -22,20 +22,20 @@ pub(super) fn check_autoscalers(situation: &Situation<'_>, rule: &str) -> Vec<Ob
         let measured = format!("autoscalers are unknown ({})", gap.why);
         return vec![Rule::Autoscaler.unknown(measured).limit(rule)];
     }
-    let found = situation.report.findings.iter().filter(|finding| finding.code == Code::AutoscalerPresent);
+    let found = situation.database.findings.iter().filter(|finding| finding.code == Code::AutoscalerPresent);
     found
         .map(|finding| {
-            let edit = || kubectl("edit {} -n {}", &[&finding.subject, &situation.workload.meta.namespace]);
+            let edit = || kubectl("edit {} -n {}", &[&finding.subject.id(), &situation.workload.meta.namespace]);
             Rule::Autoscaler
-                .permanent(finding.message.clone())
+                .permanent(finding.message())
                 .limit(rule)
-                .hint(format!("pause it first: `{}`", finding.next.clone().unwrap_or_else(edit)))
+                .hint(format!("pause it first: `{}`", finding.next.as_ref().map_or_else(edit, ToString::to_string)))
         })
         .collect()
 }
 
 pub(super) fn check_rollout(situation: &Situation<'_>) -> Option<Objection> {
-    let (kind, measured) = match &situation.report.head.rollout {
+    let (kind, measured) = match &situation.database.head.rollout {
         Rollout::Complete => return check_partition(situation),
         Rollout::InProgress { updated } => {
             (ObjectionKind::Transient, format!("a rollout is in progress ({updated} pods have the new revision)"))
@@ -53,7 +53,7 @@ pub(super) fn check_rollout(situation: &Situation<'_>) -> Option<Objection> {
 }
 
 fn check_partition(situation: &Situation<'_>) -> Option<Objection> {
-    let partition = situation.report.head.partition.filter(|partition| *partition > 0)?;
+    let partition = situation.database.head.partition.filter(|partition| *partition > 0)?;
     Some(
         Rule::Rollout
             .permanent(format!("partition {partition} is set"))

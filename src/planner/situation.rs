@@ -2,12 +2,12 @@
 
 use jiff::Timestamp;
 
-use crate::analyze::report::{Head, PodState, Report, Row};
-use crate::analyze::{AnalysedDatabase, Analysis, Criteria};
+use crate::analyze::facts::{Facts, Head, NodeIndex, PodState, Row};
+use crate::analyze::{Analysis, Criteria};
 use crate::engine::{self, Engine, ProbeAnswers, RemovalRequest};
 use crate::model::{
-    Accepted, Claim, ClaimName, ContainerName, Known, Namespace, NodeName, Objection, Pod, PodName, ProbeOutput,
-    RETAINED_LABEL, Resource, Role, Snapshot, Topology, Uid, Volume, Workload, retained_for,
+    Accepted, Claim, ClaimName, ContainerName, Finding, Known, Namespace, NodeName, Objection, Pod, PodName,
+    ProbeOutput, RETAINED_LABEL, Resource, Role, Snapshot, Topology, Uid, Volume, Workload, retained_for,
 };
 use crate::plan::{FORMAT, Goal, ObjectRef, Plan, RunId, WorkloadRef};
 
@@ -20,8 +20,9 @@ pub struct Situation<'a> {
     pub(super) workload: &'a Workload,
     /// All StatefulSets of its database, with their heads.
     pub(super) sets: Vec<(&'a Workload, Head)>,
-    /// The report of the StatefulSet, with the rows of the whole database.
-    pub(super) report: Report,
+    /// The facts of the StatefulSet, with the rows of the whole database.
+    pub(super) database: Facts,
+    pub(super) nodes: NodeIndex<'a>,
     pub(super) topology: Topology,
     pub(super) engine: &'static Engine,
     /// The container given with `--container`.
@@ -34,17 +35,17 @@ impl<'a> Situation<'a> {
     pub fn new(snapshot: &'a Snapshot, uid: &Uid, container: Option<&'a str>, criteria: &Criteria) -> Option<Self> {
         let workload = snapshot.workloads.iter().find(|workload| workload.meta.uid == *uid)?;
         let sets = snapshot.database_of(workload);
-        let AnalysedDatabase { reports, topology } = Analysis::new(snapshot, criteria).database(&sets);
-        let sets = sets.into_iter().zip(reports.iter().map(|report| report.head.clone())).collect();
-        let rows = reports.iter().flat_map(|report| report.rows.clone()).collect();
-        let mut report = Report { rows, ..reports.into_iter().find(|report| report.head.uid == *uid)? };
+        let analysed = Analysis::new(snapshot, criteria).database(&sets);
+        let sets = sets.into_iter().zip(analysed.sets.iter().map(|set| set.head.clone())).collect();
+        let (mut database, topology) = analysed.seen_from(uid)?;
         let (engine, recognised) = engine::recognise(workload, criteria.engine.as_deref());
         // `status` shows a system without the engine's client as generic. That is a guess, and must not lift the engine's checks.
-        if report.head.engine.engine != recognised.engine {
-            report.head.engine = recognised;
+        if database.head.engine.engine != recognised.engine {
+            database.head.engine = recognised;
         }
         let max_lag_bytes = criteria.max_lag_bytes;
-        Some(Self { snapshot, workload, sets, report, topology, engine, container, max_lag_bytes })
+        let nodes = NodeIndex::new(&snapshot.nodes);
+        Some(Self { snapshot, workload, sets, database, nodes, topology, engine, container, max_lag_bytes })
     }
 
     /// Makes a plan without notes. The caller adds the steps.
@@ -61,7 +62,7 @@ impl<'a> Situation<'a> {
             goal,
             workload: WorkloadRef::of(set),
             others: self.statefulsets().filter(|other| other.meta.uid != set.meta.uid).map(WorkloadRef::of).collect(),
-            engine: self.report.head.engine.engine.clone(),
+            engine: self.database.head.engine.engine.clone(),
             container: self.container.map(str::to_owned),
             probe_timeout: None,
             max_lag_bytes: self.max_lag_bytes,
@@ -104,7 +105,7 @@ impl<'a> Situation<'a> {
             self.snapshot.claims.iter().find(|one| one.meta.namespace == *namespace && one.meta.name == name.0)
         };
         let members =
-            self.report.rows.iter().filter(|row| row.role.value().is_some_and(|role| *role != Role::Detached));
+            self.database.rows.iter().filter(|row| row.role.value().is_some_and(|role| *role != Role::Detached));
         claim(name)
             .is_some_and(|own| own.predates(members.flat_map(|row| &row.claims).filter_map(|one| claim(&one.name))))
     }
@@ -121,7 +122,7 @@ impl<'a> Situation<'a> {
 
     /// Whether there are several primaries, each for a shard, at least one of them with a replica.
     pub fn is_sharded(&self) -> bool {
-        self.report.rows.iter().any(|row| self.shard_primary_of(&row.pod).is_some())
+        self.database.rows.iter().any(|row| self.shard_primary_of(&row.pod).is_some())
     }
 
     /// Whether `pod` is the only primary, or the primary of a shard.
@@ -151,7 +152,7 @@ impl<'a> Situation<'a> {
 
     /// Whether all members are ready.
     pub fn is_ready(&self) -> bool {
-        self.report.head.ready >= self.report.head.replicas
+        self.database.head.ready >= self.database.head.replicas
     }
 
     /// A command of this program for the database, with its namespace. Each of `flags` has a leading space.
@@ -163,13 +164,13 @@ impl<'a> Situation<'a> {
     /// The rows of the members that remain if the StatefulSet keeps its first `replicas` ordinals, including those of other StatefulSets.
     pub(super) fn remaining(&self, replicas: u32) -> impl Iterator<Item = &Row> {
         let end = self.workload.first_ordinal.saturating_add(replicas);
-        self.report.rows.iter().filter(move |row| if self.is_own(row) { row.ordinal < end } else { row.wanted })
+        self.database.rows.iter().filter(move |row| if self.is_own(row) { row.ordinal < end } else { row.wanted })
     }
 
     /// The rows of all other ordinals in range, in the order of their removal: the highest first.
     pub(super) fn removed(&self, replicas: u32) -> impl Iterator<Item = &Row> {
         let end = self.workload.first_ordinal.saturating_add(replicas);
-        self.report.rows.iter().rev().filter(move |row| self.is_own(row) && row.wanted && row.ordinal >= end)
+        self.database.rows.iter().rev().filter(move |row| self.is_own(row) && row.wanted && row.ordinal >= end)
     }
 
     fn is_own(&self, row: &Row) -> bool {
@@ -178,15 +179,20 @@ impl<'a> Situation<'a> {
 
     /// Why the pod of a member is not ready: the first finding about it, or else its state.
     pub fn problem_of(&self, member: &PodName) -> Option<String> {
-        let subject = format!("pod/{member}");
-        let finding = self.report.findings.iter().find(|finding| finding.subject == subject);
-        let state = || match &self.report.rows.iter().find(|row| row.pod == *member)?.state {
+        let is_problem = |finding: &&Finding| finding.subject.is_pod(member) && !finding.code.is_precaution();
+        let finding = self.database.findings.iter().find(is_problem);
+        let state = || match &self.database.rows.iter().find(|row| row.pod == *member)?.state {
             PodState::NotReady(why) | PodState::Pending(why) | PodState::Failed(why) => {
-                Some(format!("{subject} is not ready: {why}"))
+                Some(format!("pod/{member} is not ready: {why}"))
             }
             PodState::Ready | PodState::Terminating | PodState::Missing | PodState::Unknown(_) => None,
         };
-        finding.map(|finding| finding.message.clone()).or_else(state)
+        finding.map(Finding::message).or_else(state)
+    }
+
+    /// The node that a volume is pinned to, if only one can use it.
+    pub(super) fn pinned_node(&self, volume: &Volume) -> Option<String> {
+        self.nodes.reach(volume).node().map(str::to_owned)
     }
 
     /// The node of a member.
@@ -265,7 +271,7 @@ impl<'a> Situation<'a> {
 
     /// Describes the downtime of a member for the engine.
     pub(super) fn maintenance_request(&self, member: &PodName) -> RemovalRequest<'a> {
-        let others = self.report.rows.iter().filter(|row| row.wanted && row.pod != *member);
+        let others = self.database.rows.iter().filter(|row| row.wanted && row.pod != *member);
         let remaining = others.filter_map(|row| self.pod(&row.pod)).map(|pod| (pod, self.container(pod))).collect();
         let container = self.pod(member).and_then(|pod| self.container(pod));
         RemovalRequest { workload: self.workload, name: member.clone(), container, remaining, throttle: None }

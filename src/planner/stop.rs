@@ -1,7 +1,7 @@
 //! Whether a member may stop: the reasons of the column SAFE, as far as they apply to what a command does with it.
 
 use super::Situation;
-use crate::analyze::report::{PodState, Row};
+use crate::analyze::facts::{PodState, Row};
 use crate::model::Rule;
 use crate::model::{Code, Objection, PodName, Role};
 
@@ -92,11 +92,10 @@ fn check_primary(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
 /// `--allow downtime` accepts no data loss, but a primary that keeps its data only in memory restarts empty.
 fn check_persistence(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
     let role = situation.topology.member(member).and_then(|one| one.role.value());
-    let subject = format!("pod/{member}");
     let finding =
-        situation.report.findings.iter().find(|one| one.code == Code::PersistenceOff && one.subject == subject);
+        situation.database.findings.iter().find(|one| one.code == Code::PersistenceOff && one.subject.is_pod(member));
     let objection = match finding {
-        Some(finding) => Rule::EmptyPrimary.permanent(&finding.message).limit(&finding.why),
+        Some(finding) => Rule::EmptyPrimary.permanent(finding.message()).limit(&finding.why),
         // The settings of a running server do not show which file its next start reads.
         None => check_restart(situation, member).filter(|_| matches!(role, Some(Role::Primary | Role::Peer)))?,
     };

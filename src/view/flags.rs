@@ -1,16 +1,12 @@
 //! The flags of this invocation that a suggested command needs as well. Without `--context`, it would change another cluster.
 
-use crate::analyze::report::{Report, Safe};
-use crate::model::Namespace;
+use crate::analyze::facts::Safe;
+use crate::analyze::report::Report;
+use crate::model::{Command, Flags, Namespace};
 
-/// Flags as they are written in a shell, each with a leading space.
+/// Adds the flags to commands.
 #[derive(Clone, Debug, Default)]
-pub struct CommandFlags {
-    /// For every command of kubectl.
-    connection: String,
-    /// For the commands of this plugin only.
-    plugin: String,
-}
+pub struct CommandFlags(Flags);
 
 impl CommandFlags {
     /// Takes the connection flags that were given, with their values.
@@ -20,7 +16,7 @@ impl CommandFlags {
     ) -> Self {
         let words = connection.flat_map(|(flag, value)| [format!(" {flag} "), quote(value)]);
         let plugin = journal_namespace.map(|name| format!(" --journal-namespace {name}")).unwrap_or_default();
-        Self { connection: words.collect(), plugin }
+        Self(Flags { connection: words.collect(), plugin })
     }
 
     /// Adds them to a command of kubectl, or to each of several. Other text is returned unchanged, and so is the mere name of a subcommand: `kubectl apply`.
@@ -37,15 +33,19 @@ impl CommandFlags {
         let Some((verb, _)) = command.strip_prefix("kubectl ").and_then(|rest| rest.split_once(' ')) else {
             return command.to_owned();
         };
-        let plugin = if verb == "stateful" { &self.plugin } else { "" };
+        let plugin = if verb == "stateful" { &self.0.plugin } else { "" };
         let (own, remote) =
             command.split_at(command.find(" -- ").or_else(|| command.find(" > ")).unwrap_or(command.len()));
-        if verb == "config" { command.to_owned() } else { format!("{own}{}{plugin}{remote}", self.connection) }
+        if verb == "config" { command.to_owned() } else { format!("{own}{}{plugin}{remote}", self.0.connection) }
     }
 
     /// Adds them to all commands in a report.
     pub fn add_to_report(&self, report: &mut Report) {
-        let add = |command: &mut Option<String>| *command = command.as_deref().map(|one| self.add_to_command(one));
+        let add = |command: &mut Option<Command>| {
+            if let Some(command) = command {
+                command.flags = self.0.clone();
+            }
+        };
         for finding in &mut report.findings {
             finding.why = self.add_to_text(&finding.why);
             add(&mut finding.next);
@@ -57,7 +57,7 @@ impl CommandFlags {
         for row in &mut report.rows {
             if let Safe::No(blockers) = &mut row.safe {
                 for blocker in blockers {
-                    add(&mut blocker.next);
+                    blocker.next = blocker.next.as_deref().map(|command| self.add_to_command(command));
                 }
             }
         }

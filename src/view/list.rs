@@ -5,7 +5,8 @@ use std::fmt::Write as _;
 use super::style::{BAD, CRITICAL, DIM, GOOD, PLAIN, WARNING, paint};
 use super::table::{self, Cell, Column};
 use super::{Layout, Screen, text};
-use crate::analyze::report::{Report, Row, Safe, is_peer_cluster};
+use crate::analyze::facts::{Row, Safe, is_peer_cluster};
+use crate::analyze::report::Report;
 use crate::model::{Known, Namespace, PodName, Role, Severity, WorkloadName};
 use crate::phrase;
 
@@ -127,7 +128,7 @@ fn safe_count(rows: &[Row]) -> Option<SafeCount> {
 
 fn findings(report: &Report) -> Findings {
     // The StatefulSet is named in the same line.
-    let prefix = report.head.database_display() + " ";
+    let named = report.head.database_subject();
     let count = |severity| report.causes().filter(|finding| finding.severity == severity).count();
     Findings {
         critical: count(Severity::Critical),
@@ -135,8 +136,8 @@ fn findings(report: &Report) -> Findings {
         notes: count(Severity::Note),
         worst: report
             .first_problem()
-            .map(|finding| finding.message.strip_prefix(&prefix).unwrap_or(&finding.message))
-            .map(|message| text::clean(&format!("{}{message}", report.head.alarm)).into_owned()),
+            .map(|finding| finding.message_after(&named).to_string())
+            .map(|message| text::clean(&report.head.verdict.with_alarm(&message)).into_owned()),
     }
 }
 

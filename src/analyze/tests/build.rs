@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::analyze::context::DatabaseContext;
-use crate::analyze::index::Index;
-use crate::analyze::report::{Report, Row, Safe};
-use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, analyse};
+use crate::analyze::facts::context::DatabaseContext;
+use crate::analyze::facts::index::Index;
+use crate::analyze::facts::{Facts, Row, Safe};
+use crate::analyze::report::{MergedFinding, Report};
+use crate::analyze::{AnalysedDatabase, Criteria, DEFAULT_MAX_LAG_BYTES, analyse};
 use crate::model::*;
 
 pub(crate) const GIB: u64 = 1 << 30;
@@ -243,8 +244,13 @@ pub(crate) fn mk_replica(pod: &str, lag_bytes: u64) -> Member {
 }
 
 /// The commands of the options of a finding.
-pub(crate) fn commands(finding: &Finding) -> Vec<&str> {
-    finding.options.iter().filter_map(|option| option.command.as_deref()).collect()
+pub(crate) fn commands(finding: &MergedFinding) -> Vec<String> {
+    finding.options.iter().filter_map(|option| Some(option.command.as_ref()?.to_string())).collect()
+}
+
+/// The command of a finding that needs no decision.
+pub(crate) fn next(finding: &MergedFinding) -> Option<String> {
+    finding.next.as_ref().map(ToString::to_string)
 }
 
 pub(crate) fn gap(resource: Resource, why: &str) -> Gap {
@@ -348,20 +354,29 @@ impl TestCluster {
     }
 
     pub(crate) fn report(&self) -> Report {
+        Report::of_sets(self.analysed().sets).remove(0)
+    }
+
+    /// What the planner gets.
+    pub(crate) fn facts(&self) -> Facts {
+        self.analysed().seen_from(&self.snapshot.workloads[0].meta.uid).unwrap().0
+    }
+
+    fn analysed(&self) -> AnalysedDatabase {
         let index = Index::new(&self.snapshot);
         let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: None };
         let database = DatabaseContext::new(&index, &[&self.snapshot.workloads[0]]);
         let recognised =
             Recognised { engine: self.engine.to_owned(), title: self.engine.to_owned(), by: "a test".to_owned() };
-        analyse(&database, &recognised, self.topology.clone(), &criteria).reports.remove(0)
+        analyse(&database, &recognised, self.topology.clone(), &criteria)
     }
 
-    pub(crate) fn findings(&self, code: Code) -> Vec<Finding> {
+    pub(crate) fn findings(&self, code: Code) -> Vec<MergedFinding> {
         self.report().findings.into_iter().filter(|finding| finding.code == code).collect()
     }
 
     /// The only finding with a code.
-    pub(crate) fn finding(&self, code: Code) -> Finding {
+    pub(crate) fn finding(&self, code: Code) -> MergedFinding {
         let all = self.report().findings;
         let mut found: Vec<_> = all.iter().filter(|finding| finding.code == code).cloned().collect();
         assert_eq!(found.len(), 1, "{code:?} once, in {all:#?}");
@@ -373,7 +388,7 @@ impl TestCluster {
     }
 
     pub(crate) fn messages(&self) -> Vec<String> {
-        self.report().findings.into_iter().map(|finding| finding.message).collect()
+        self.report().findings.into_iter().map(|finding| finding.message.to_string()).collect()
     }
 
     pub(crate) fn row(&self, ordinal: u32) -> Row {

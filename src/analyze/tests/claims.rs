@@ -5,8 +5,8 @@ use crate::model::{Code, Known, Phase, Resource, Role, Severity, StorageClass};
 fn a_missing_pvc_of_an_existing_pod_is_reported() {
     let cluster = TestCluster::with(|cluster| drop(cluster.snapshot.claims.remove(1)));
     let finding = cluster.finding(Code::ClaimMissing);
-    assert_eq!(finding.message, "pvc/data-db-1 does not exist");
-    assert_eq!(finding.subject, "persistentvolumeclaim/data-db-1");
+    assert_eq!(finding.message.to_string(), "pvc/data-db-1 does not exist");
+    assert_eq!(finding.subject.id(), "persistentvolumeclaim/data-db-1");
     assert_eq!(cluster.row(1).claims[0].phase, "Missing");
 }
 
@@ -40,7 +40,7 @@ fn a_pending_pvc_shows_the_event_as_reason() {
         ];
     });
     let finding = cluster.finding(Code::ClaimPending);
-    assert_eq!(finding.message, "pvc/data-db-2 cannot be provisioned: quota exceeded (ProvisioningFailed)");
+    assert_eq!(finding.message.to_string(), "pvc/data-db-2 cannot be provisioned: quota exceeded (ProvisioningFailed)");
     assert_eq!(commands(&finding), ["kubectl describe pvc data-db-2 -n shop"]);
 }
 
@@ -71,7 +71,7 @@ fn a_lost_pvc_is_one_critical_finding() {
     });
     let finding = cluster.finding(Code::ClaimLost);
     assert_eq!(
-        (finding.severity, finding.message.as_str()),
+        (finding.severity, finding.message.to_string().as_str()),
         (Severity::Critical, "pvc/data-db-1 is Lost: pv/pv-1 does not exist")
     );
     assert!(!cluster.has_finding(Code::VolumeMissing));
@@ -81,8 +81,11 @@ fn a_lost_pvc_is_one_critical_finding() {
 fn a_terminating_pvc_suggests_the_command_to_keep_its_volume() {
     let cluster = TestCluster::with(|cluster| cluster.claim(1).meta.deleting = ago(60));
     let finding = cluster.finding(Code::ClaimTerminating);
-    assert_eq!(finding.message, "pvc/data-db-1 is terminating and will be deleted as soon as pod db-1 is deleted");
-    assert!(finding.next.unwrap().starts_with("kubectl patch pv pv-1 "));
+    assert_eq!(
+        finding.message.to_string(),
+        "pvc/data-db-1 is terminating and will be deleted as soon as pod db-1 is deleted"
+    );
+    assert!(next(&finding).unwrap().starts_with("kubectl patch pv pv-1 "));
     assert_eq!(cluster.row(1).claims[0].phase, "Terminating");
 }
 
@@ -106,7 +109,7 @@ fn a_pvc_that_does_not_match_its_template_lists_every_difference() {
         claim.volume_mode = "Block".to_owned();
     });
     assert_eq!(
-        cluster.finding(Code::ClaimDiffers).message,
+        cluster.finding(Code::ClaimDiffers).message.to_string(),
         "pvc/data-db-1 does not match volumeClaimTemplate data: size is 10Gi, not 20Gi; StorageClass is slow, not \
          fast; access modes are ReadWriteMany, not ReadWriteOnce; volume mode is Block, not Filesystem"
     );
@@ -130,7 +133,7 @@ fn pvcs_with_the_same_difference_are_one_finding() {
         }
     });
     assert_eq!(
-        cluster.finding(Code::ClaimDiffers).message,
+        cluster.finding(Code::ClaimDiffers).message.to_string(),
         "PVCs data-db-0, data-db-1 and data-db-2 do not match volumeClaimTemplate data: StorageClass is slow, not fast"
     );
 }
@@ -142,7 +145,10 @@ fn deleting_an_orphaned_pvc_is_suggested_if_the_data_is_replicated() {
         cluster.snapshot.volumes.push(mk_volume("pv-3", "data-db-3", "node-2"));
     });
     let finding = cluster.finding(Code::ClaimsOrphaned);
-    assert_eq!(finding.message, "pvc/data-db-3 (20Gi, node-2) is orphaned: the StatefulSet has ordinals 0-2");
+    assert_eq!(
+        finding.message.to_string(),
+        "pvc/data-db-3 (20Gi, node-2) is orphaned: the StatefulSet has ordinals 0-2"
+    );
     assert_eq!(commands(&finding), ["kubectl delete pvc data-db-3 -n shop"]);
     assert_eq!(finding.why, "db-3 would start with this old data after a scale-up");
     let action = "only if this data is not needed, delete the PVC and the data on its volume permanently";
@@ -210,7 +216,7 @@ fn the_pvcs_of_a_statefulset_scaled_to_0_are_a_note() {
     });
     let finding = cluster.finding(Code::ClaimsOrphaned);
     assert_eq!((finding.severity, finding.next), (Severity::Note, None));
-    assert_eq!(cluster.report().head.verdict, "scaled to 0");
+    assert_eq!(cluster.report().head.verdict.to_string(), "scaled to 0");
 }
 
 #[test]
@@ -218,7 +224,7 @@ fn a_pending_expansion_is_a_note_and_a_failed_one_a_warning() {
     let growing = TestCluster::with(|cluster| cluster.claim(0).requested_bytes = Some(40 * GIB));
     let finding = growing.finding(Code::ResizePending);
     assert_eq!(
-        (finding.severity, finding.message.as_str()),
+        (finding.severity, finding.message.to_string().as_str()),
         (Severity::Note, "pvc/data-db-0 has 20Gi of the requested 40Gi")
     );
     let rigid = TestCluster::with(|cluster| {
@@ -256,6 +262,6 @@ fn a_pending_pvc_is_the_reason_of_its_pending_pod() {
         )];
     });
     let finding = cluster.finding(Code::PodPending);
-    assert_eq!(finding.message, "pod/db-2 has been pending for 24h: pvc/data-db-2 is pending");
+    assert_eq!(finding.message.to_string(), "pod/db-2 has been pending for 24h: pvc/data-db-2 is pending");
     assert!(cluster.has_finding(Code::ClaimPending));
 }

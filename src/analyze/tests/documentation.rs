@@ -1,13 +1,15 @@
 use std::collections::BTreeSet;
 
+use strum::VariantArray;
+
 use crate::model::Code;
 
 #[test]
 fn the_headings_of_the_documentation_are_the_codes_of_the_findings() {
     let text = include_str!("../../../docs/findings.md");
     let headings: BTreeSet<&str> = text.lines().filter_map(|line| line.strip_prefix("### ")).collect();
-    let codes: BTreeSet<&str> = Code::ALL.iter().map(|code| code.as_str()).collect();
-    assert_eq!(headings, codes);
+    let codes: Vec<String> = Code::VARIANTS.iter().map(Code::to_string).collect();
+    assert_eq!(headings, codes.iter().map(String::as_str).collect());
 }
 
 #[test]

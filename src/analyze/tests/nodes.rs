@@ -1,6 +1,6 @@
 //! Nodes that are Ready but still tainted as out of service.
 
-use super::build::{Change, TestCluster, labels};
+use super::build::{Change, TestCluster, labels, next};
 use crate::model::{Code, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, Severity, Taint};
 
 fn add_taint(cluster: &mut TestCluster) {
@@ -19,17 +19,20 @@ fn for_member(cluster: &mut TestCluster, namespace: &str, pod: &str) {
 #[test]
 fn migrate_finish_is_suggested_for_a_node_that_migrate_tainted() {
     let finding = TestCluster::with(|cluster| for_member(cluster, "shop", "db-2")).finding(Code::NodeOutOfService);
-    assert_eq!((finding.severity, finding.subject.as_str()), (Severity::Warning, "node/node-3"));
-    assert_eq!(finding.message, "node/node-3 is Ready but still marked out of service since db-2 was migrated off it");
-    assert_eq!(finding.next.as_deref(), Some("kubectl stateful migrate db-2 --finish -n shop"));
+    assert_eq!((finding.severity, finding.subject.id().as_str()), (Severity::Warning, "node/node-3"));
+    assert_eq!(
+        finding.message.to_string(),
+        "node/node-3 is Ready but still marked out of service since db-2 was migrated off it"
+    );
+    assert_eq!(next(&finding).as_deref(), Some("kubectl stateful migrate db-2 --finish -n shop"));
 }
 
 #[test]
 fn another_out_of_service_taint_is_reported_if_a_volume_is_pinned_there() {
     let finding = TestCluster::with(add_taint).finding(Code::NodeOutOfService);
-    assert_eq!(finding.message, "node/node-3 is Ready but still marked out of service");
+    assert_eq!(finding.message.to_string(), "node/node-3 is Ready but still marked out of service");
     assert_eq!(
-        finding.next.as_deref(),
+        next(&finding).as_deref(),
         Some("kubectl taint nodes node-3 node.kubernetes.io/out-of-service:NoExecute-")
     );
 }
@@ -59,6 +62,6 @@ fn a_node_under_pressure_is_reported() {
     let cluster = TestCluster::with(|cluster| {
         cluster.node(1).conditions.push(super::build::condition("DiskPressure", "True", "", ""));
     });
-    assert_eq!(cluster.finding(Code::NodePressure).message, "node/node-2 has DiskPressure");
+    assert_eq!(cluster.finding(Code::NodePressure).message.to_string(), "node/node-2 has DiskPressure");
     assert!(!TestCluster::healthy().has_finding(Code::NodePressure));
 }

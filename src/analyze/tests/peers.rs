@@ -1,7 +1,7 @@
 //! Clusters in which all members are peers: they have no primary and need none.
 
 use super::build::*;
-use crate::model::{Code, Finding, Known, Member, Objection, Role, Rule, Severity, Topology};
+use crate::model::{Code, Known, Member, Objection, Role, Rule, Severity, Topology};
 
 fn peer(pod: &str) -> Member {
     Member { role: Known::Value(Role::Peer), shown_as: Some("UN".to_owned()), ..Member::unknown(pod.into(), "") }
@@ -25,8 +25,8 @@ fn peer_cluster(change: impl FnOnce(&mut TestCluster)) -> TestCluster {
 fn a_cluster_of_peers_needs_no_primary() {
     let cluster = peer_cluster(|_| {});
     let report = cluster.report();
-    assert_eq!(report.findings, Vec::<Finding>::new());
-    assert_eq!(report.head.verdict, "safe to stop: db-0..db-2, one at a time");
+    assert_eq!(report.findings, []);
+    assert_eq!(report.head.verdict.to_string(), "safe to stop: db-0..db-2, one at a time");
     assert_eq!(report.head.primaries.value().map(Vec::len), Some(3));
     assert_eq!([cluster.safe(0), cluster.safe(1), cluster.safe(2)], ["yes", "yes", "yes"]);
 }
@@ -40,7 +40,7 @@ fn an_objection_of_the_engine_applies_only_to_its_ordinal() {
             vec![objection("db-0", Rule::Quorum, known.clone()), objection("db-1", Rule::Quorum, unknown)];
     });
     assert_eq!([cluster.safe(0), cluster.safe(1), cluster.safe(2)], ["no quorum", "unknown quorum", "yes"]);
-    assert_eq!(cluster.report().head.verdict, "safe to stop: db-2");
+    assert_eq!(cluster.report().head.verdict.to_string(), "safe to stop: db-2");
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn peers_with_different_cluster_ids_are_reported() {
             cluster.member(ordinal).system_id = Some(id.to_owned());
         }
     });
-    let message = cluster.finding(Code::SeparateCluster).message;
+    let message = cluster.finding(Code::SeparateCluster).message.to_string();
     assert_eq!(message, "pod/db-2 is in a separate cluster: another cluster ID than db-0 and db-1");
     assert_eq!(cluster.safe(0), "no clusters");
 }

@@ -1,5 +1,5 @@
 use super::build::*;
-use crate::analyze::report::PodState;
+use crate::analyze::facts::PodState;
 use crate::model::{Code, ContainerState, End, OwnerReference, Phase, PodManagement, Resource, Severity};
 
 fn waiting(reason: &str, message: &str) -> Phase {
@@ -27,10 +27,10 @@ fn a_pending_pod_shows_the_schedulers_reason() {
     });
     let finding = cluster.finding(Code::PodPending);
     assert_eq!(
-        finding.message,
+        finding.message.to_string(),
         "pod/db-2 fits on no node, because its requests exceed the free resources: 0/3 nodes are available: 3 Insufficient memory"
     );
-    assert_eq!(commands(&finding).last(), Some(&"kubectl describe pod db-2 -n shop"));
+    assert_eq!(commands(&finding).last().unwrap(), "kubectl describe pod db-2 -n shop");
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn a_running_init_container_is_named() {
 fn a_pod_that_is_not_ready_shows_duration_and_reason() {
     let cluster = TestCluster::with(|cluster| cluster.not_ready(1));
     assert_eq!(
-        cluster.finding(Code::PodNotReady).message,
+        cluster.finding(Code::PodNotReady).message.to_string(),
         "pod/db-1 has not been ready for 10m: container postgres fails its readiness probe"
     );
     assert_eq!(cluster.report().head.ready, 2);
@@ -93,7 +93,7 @@ fn pods_of_a_failed_node_are_one_finding() {
         cluster.node_down(0);
     });
     let finding = cluster.finding(Code::PodNotReady);
-    assert_eq!(finding.message, "pods db-0 and db-1 have not been ready for 10m: node/node-1 is NotReady");
+    assert_eq!(finding.message.to_string(), "pods db-0 and db-1 have not been ready for 10m: node/node-1 is NotReady");
     assert_eq!(finding.caused_by, [cluster.finding(Code::NodeNotReady).reference()]);
 }
 
@@ -107,7 +107,7 @@ fn an_evicted_pod_has_terminated() {
         pod.conditions.clear();
     });
     assert_eq!(
-        cluster.finding(Code::PodNotReady).message,
+        cluster.finding(Code::PodNotReady).message.to_string(),
         "pod/db-1 was evicted by the kubelet: Evicted: The node was low on resource: ephemeral-storage"
     );
 }
@@ -119,7 +119,10 @@ fn a_pod_on_a_failed_node_is_stuck_terminating_after_its_grace_period() {
         cluster.node_down(0);
     });
     let finding = cluster.finding(Code::PodStuckTerminating);
-    assert_eq!(finding.message, "pod/db-0 has been stuck terminating for 4m: node/node-1 has been NotReady for 10m");
+    assert_eq!(
+        finding.message.to_string(),
+        "pod/db-0 has been stuck terminating for 4m: node/node-1 has been NotReady for 10m"
+    );
     assert_eq!(finding.severity, Severity::Critical);
     let node = cluster.finding(Code::NodeNotReady);
     assert_eq!((node.severity, finding.caused_by), (Severity::Critical, vec![node.reference()]));
@@ -133,7 +136,7 @@ fn a_finalizer_that_blocks_a_deletion_is_named() {
         cluster.pod(0).meta.finalizers = vec!["example.com/backup".to_owned()];
     });
     assert_eq!(
-        cluster.finding(Code::PodStuckTerminating).message,
+        cluster.finding(Code::PodStuckTerminating).message.to_string(),
         "pod/db-0 has been stuck terminating for 4m; finalizer example.com/backup is set"
     );
 }
@@ -144,7 +147,7 @@ fn a_terminating_pod_of_a_deleted_node_is_critical() {
         cluster.pod(0).meta.deleting = ago(240);
         cluster.snapshot.nodes.remove(0);
     });
-    assert!(cluster.finding(Code::PodStuckTerminating).message.contains("node/node-1 does not exist"));
+    assert!(cluster.finding(Code::PodStuckTerminating).message.to_string().contains("node/node-1 does not exist"));
 }
 
 #[test]
@@ -165,7 +168,7 @@ fn a_crash_loop_shows_the_last_exit_code_and_its_meaning() {
     });
     let finding = cluster.finding(Code::PodRestarting);
     assert_eq!(
-        finding.message,
+        finding.message.to_string(),
         "pod/db-1 runs out of memory: container postgres restarted 7 times, last exit code 137 (OOMKilled), 90s ago"
     );
     assert_eq!(finding.why, "the container exceeded its memory limit");
@@ -194,7 +197,7 @@ fn a_pod_of_another_controller_with_an_ordinals_name_is_reported() {
         cluster.pod(1).meta.owners[0] = owner("ReplicaSet", "web");
     });
     let finding = cluster.finding(Code::PodNotOwned);
-    assert_eq!(finding.message, "pod/db-1 is not controlled by this StatefulSet but by ReplicaSet web");
+    assert_eq!(finding.message.to_string(), "pod/db-1 is not controlled by this StatefulSet but by ReplicaSet web");
     assert_eq!(cluster.row(1).state, PodState::Missing);
     assert!(!cluster.has_finding(Code::PodMissing));
 }
@@ -227,7 +230,7 @@ fn a_missing_pod_shows_why_it_cannot_be_created() {
         ];
     });
     assert_eq!(
-        cluster.finding(Code::PodMissing).message,
+        cluster.finding(Code::PodMissing).message.to_string(),
         "pod/db-1 is refused by a ResourceQuota: pods \"db-1\" is forbidden: exceeded quota"
     );
 }
@@ -239,7 +242,7 @@ fn missing_pods_that_wait_for_a_lower_ordinal_are_one_finding() {
         cluster.not_ready(2);
     });
     assert_eq!(
-        cluster.finding(Code::PodMissing).message,
+        cluster.finding(Code::PodMissing).message.to_string(),
         "pods db-3 and db-4 do not exist: OrderedReady waits for db-2, which is not ready"
     );
     let parallel = TestCluster::with(|cluster| {
@@ -247,7 +250,7 @@ fn missing_pods_that_wait_for_a_lower_ordinal_are_one_finding() {
         cluster.set().pod_management = PodManagement::Parallel;
         cluster.not_ready(2);
     });
-    assert_eq!(parallel.finding(Code::PodMissing).message, "pods db-3 and db-4 do not exist");
+    assert_eq!(parallel.finding(Code::PodMissing).message.to_string(), "pods db-3 and db-4 do not exist");
 }
 
 #[test]
@@ -257,7 +260,7 @@ fn a_missing_pod_waits_for_its_terminating_pvc() {
         cluster.claim(1).meta.deleting = ago(100);
     });
     assert_eq!(
-        cluster.finding(Code::PodMissing).message,
+        cluster.finding(Code::PodMissing).message.to_string(),
         "pod/db-1 does not exist: it is created after pvc/data-db-1, which is terminating, is deleted"
     );
 }
@@ -271,7 +274,7 @@ fn unreadable_pods_are_not_reported_as_missing() {
     });
     assert!(!cluster.has_finding(Code::PodMissing));
     assert_eq!(cluster.row(0).state, PodState::Unknown("not in the file".to_owned()));
-    assert_eq!(cluster.report().head.verdict, "pods unknown (not in the file)");
+    assert_eq!(cluster.report().head.verdict.to_string(), "pods unknown (not in the file)");
 }
 
 #[test]

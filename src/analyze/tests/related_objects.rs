@@ -4,7 +4,7 @@ use crate::model::{Autoscaler, ClaimPolicy, Code, Known, OwnerReference, Resourc
 #[test]
 fn a_missing_governing_service_is_reported() {
     let cluster = TestCluster::with(|cluster| cluster.snapshot.services.clear());
-    assert_eq!(cluster.finding(Code::ServiceMissing).message, "service/db does not exist");
+    assert_eq!(cluster.finding(Code::ServiceMissing).message.to_string(), "service/db does not exist");
     let unread = TestCluster::with(|cluster| {
         cluster.snapshot.services.clear();
         cluster.gap(Resource::Services, "forbidden: list services");
@@ -17,14 +17,17 @@ fn a_missing_governing_service_is_reported() {
 #[test]
 fn a_governing_service_must_be_headless() {
     let cluster = TestCluster::with(|cluster| cluster.snapshot.services[0].cluster_ip = "10.96.0.7".to_owned());
-    assert_eq!(cluster.finding(Code::ServiceNotHeadless).message, "service/db is not headless");
+    assert_eq!(cluster.finding(Code::ServiceNotHeadless).message.to_string(), "service/db is not headless");
     assert!(!TestCluster::healthy().has_finding(Code::ServiceNotHeadless));
 }
 
 #[test]
 fn a_governing_service_must_select_the_pods() {
     let cluster = TestCluster::with(|cluster| cluster.snapshot.services[0].selector = labels(&[("app", "web")]));
-    assert_eq!(cluster.finding(Code::ServiceSelectsNothing).message, "service/db selects no pod of the StatefulSet");
+    assert_eq!(
+        cluster.finding(Code::ServiceSelectsNothing).message.to_string(),
+        "service/db selects no pod of the StatefulSet"
+    );
     let without_selector = TestCluster::with(|cluster| cluster.snapshot.services[0].selector.clear());
     assert!(!without_selector.has_finding(Code::ServiceSelectsNothing));
 }
@@ -32,7 +35,7 @@ fn a_governing_service_must_select_the_pods() {
 #[test]
 fn a_ready_pod_without_an_endpoint_has_no_dns_name() {
     let cluster = TestCluster::with(|cluster| drop(cluster.snapshot.endpoints.remove(1)));
-    assert_eq!(cluster.finding(Code::NameMissing).message, "pod/db-1 has no DNS name in service/db");
+    assert_eq!(cluster.finding(Code::NameMissing).message.to_string(), "pod/db-1 has no DNS name in service/db");
     assert_eq!(cluster.row(0).dns.as_deref(), Some("db-0.db.shop.svc"));
     assert_eq!(cluster.row(1).dns, None);
     assert_eq!(cluster.report().head.service.resolved_names, Known::Value(2));
@@ -62,7 +65,7 @@ fn a_pod_that_is_not_ready_needs_a_dns_name_only_if_the_service_publishes_it() {
 fn several_members_without_a_pdb_are_a_note() {
     let cluster = TestCluster::with(|cluster| cluster.snapshot.pdbs.clear());
     let finding = cluster.finding(Code::PdbMissing);
-    assert_eq!(finding.next.as_deref(), Some("kubectl create pdb db --selector=app=db --max-unavailable=1 -n shop"));
+    assert_eq!(next(&finding).as_deref(), Some("kubectl create pdb db --selector=app=db --max-unavailable=1 -n shop"));
     let single = TestCluster::with(|cluster| {
         cluster.snapshot.pdbs.clear();
         cluster.set().replicas = 1;
@@ -92,7 +95,7 @@ fn a_pdb_without_selector_covers_no_pod_and_an_empty_selector_every_pod() {
 fn a_blocking_pdb_shows_healthy_and_required_pods() {
     let cluster = TestCluster::with(|cluster| cluster.snapshot.pdbs = vec![mk_pdb("db", 0)]);
     let finding = cluster.finding(Code::PdbBlocks);
-    assert_eq!(finding.message, "pdb/db allows no disruption: 2 healthy, 2 required (maxUnavailable 1)");
+    assert_eq!(finding.message.to_string(), "pdb/db allows no disruption: 2 healthy, 2 required (maxUnavailable 1)");
     assert_eq!(finding.why, "draining a node waits until more pods are healthy");
     let rigid = TestCluster::with(|cluster| {
         cluster.snapshot.pdbs[0] = {
@@ -113,7 +116,7 @@ fn a_blocking_pdb_shows_healthy_and_required_pods() {
 fn several_pdbs_that_cover_one_pod_are_reported() {
     let cluster = TestCluster::with(|cluster| cluster.snapshot.pdbs.push(mk_pdb("all", 1)));
     assert_eq!(
-        cluster.finding(Code::PdbsOverlap).message,
+        cluster.finding(Code::PdbsOverlap).message.to_string(),
         "pods db-0, db-1 and db-2 are covered by 2 PDBs: all and db"
     );
     let elsewhere = TestCluster::with(|cluster| {
@@ -138,7 +141,7 @@ fn an_autoscaler_is_critical_where_scaling_down_deletes_data() {
     };
     let plain = TestCluster::with(|cluster| scaled(cluster, "db"));
     let finding = plain.finding(Code::AutoscalerPresent);
-    assert_eq!(finding.message, "hpa/keda scales db between 2 and 9 replicas");
+    assert_eq!(finding.message.to_string(), "hpa/keda scales db between 2 and 9 replicas");
     assert_eq!(finding.severity, Severity::Note);
     let deleting = TestCluster::with(|cluster| {
         scaled(cluster, "db");
@@ -157,7 +160,10 @@ fn operators_that_revert_changes_are_reported() {
         })
     };
     let finding = owned("crdb.cockroachlabs.com/v1alpha1", "CrdbCluster").finding(Code::OwnedByOperator);
-    assert_eq!(finding.message, "statefulset/db is managed by CockroachDB operator (owner CrdbCluster cockroach)");
+    assert_eq!(
+        finding.message.to_string(),
+        "statefulset/db is managed by CockroachDB operator (owner CrdbCluster cockroach)"
+    );
     assert_eq!(
         finding.why,
         "changes to the StatefulSet are reverted: change spec.nodes of crdbcluster/cockroach instead"
@@ -175,7 +181,7 @@ fn members_that_share_a_node_are_reported_if_another_is_free() {
     let cluster = TestCluster::with(share);
     let finding = cluster.finding(Code::NodeShared);
     assert_eq!(
-        finding.message,
+        finding.message.to_string(),
         "pods db-1 and db-2 share node-2, although node-3 has no member; their volumes are pinned to that node"
     );
     assert_eq!(finding.why, "if that node fails, 2 of 3 members are down");
@@ -200,7 +206,7 @@ fn members_that_share_a_zone_are_reported_if_another_is_free() {
         cluster.pod(2).node = Some("node-4".into());
     };
     assert_eq!(
-        TestCluster::with(share).finding(Code::ZoneShared).message,
+        TestCluster::with(share).finding(Code::ZoneShared).message.to_string(),
         "pods db-1 and db-2 share zone b, although zone c has no member"
     );
     let no_other = TestCluster::with(|cluster| {

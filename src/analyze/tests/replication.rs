@@ -1,6 +1,6 @@
 use super::build::*;
 use crate::model::{
-    Answer, Code, Finding, Known, Member, ProbeOutput, Resource, Role, Severity, Slot, SyncRule, Topology,
+    Answer, Code, Finding, Known, Member, ProbeOutput, Resource, Role, Severity, Slot, Subject, SyncRule, Topology,
 };
 
 fn slot(pod: &str, active: bool, retained: u64) -> Slot {
@@ -34,8 +34,8 @@ fn two_writable_members_are_two_primaries() {
         cluster.member(1).timeline = Some(5);
     });
     let finding = cluster.finding(Code::TwoPrimaries);
-    assert_eq!(finding.message, "statefulset/db has 2 primaries: db-0 (timeline 4) and db-1 (timeline 5)");
-    assert_eq!(cluster.report().head.verdict, "TWO PRIMARIES; no pod is safe to stop");
+    assert_eq!(finding.message.to_string(), "statefulset/db has 2 primaries: db-0 (timeline 4) and db-1 (timeline 5)");
+    assert_eq!(cluster.report().head.verdict.to_string(), "TWO PRIMARIES; no pod is safe to stop");
     assert!(!TestCluster::healthy().has_finding(Code::TwoPrimaries));
 }
 
@@ -48,8 +48,8 @@ fn replicas_without_a_primary_are_critical() {
         }
     });
     let finding = cluster.finding(Code::NoPrimary);
-    assert_eq!(finding.message, "statefulset/db has no primary: none of its 3 members accepts writes");
-    assert_eq!(cluster.report().head.verdict, "NO PRIMARY; no pod is safe to stop");
+    assert_eq!(finding.message.to_string(), "statefulset/db has no primary: none of its 3 members accepts writes");
+    assert_eq!(cluster.report().head.verdict.to_string(), "NO PRIMARY; no pod is safe to stop");
     assert_eq!(cluster.report().head.primaries, Known::Value(Vec::new()));
     assert!(!cluster.has_finding(Code::ReplicaDisconnected));
 }
@@ -66,7 +66,7 @@ fn a_member_with_an_unknown_role_may_be_the_primary() {
     };
     let finding = unreported(false).finding(Code::NoPrimary);
     assert_eq!(
-        (finding.severity, finding.message.as_str()),
+        (finding.severity, finding.message.to_string().as_str()),
         (Severity::Critical, "statefulset/db has no known primary: the role of db-0 is unknown (no answer within 5s)")
     );
     assert_eq!(unreported(true).finding(Code::NoPrimary).severity, Severity::Warning);
@@ -86,7 +86,7 @@ fn a_replica_that_receives_no_changes_is_disconnected() {
         cluster.member(1).replication = Some("in archive recovery".to_owned());
     });
     assert_eq!(
-        cluster.finding(Code::ReplicaDisconnected).message,
+        cluster.finding(Code::ReplicaDisconnected).message.to_string(),
         "pod/db-1 receives no changes (in archive recovery)"
     );
     let unknown = TestCluster::with(|cluster| cluster.member(1).receiving = Some(Known::unknown("not said")));
@@ -96,7 +96,7 @@ fn a_replica_that_receives_no_changes_is_disconnected() {
 #[test]
 fn a_member_with_another_timeline_or_cluster_id_has_diverged() {
     let newer = TestCluster::with(|cluster| cluster.member(1).timeline = Some(5));
-    assert_eq!(newer.finding(Code::TimelineDiverged).message, "pod/db-1 is on timeline 5, db-0 is on 4");
+    assert_eq!(newer.finding(Code::TimelineDiverged).message.to_string(), "pod/db-1 is on timeline 5, db-0 is on 4");
     let older = TestCluster::with(|cluster| {
         cluster.member(1).timeline = Some(3);
         cluster.member(1).receiving = Some(Known::Value(false));
@@ -106,7 +106,7 @@ fn a_member_with_another_timeline_or_cluster_id_has_diverged() {
     assert!(!older.has_finding(Code::ReplicaDisconnected));
     let foreign = TestCluster::with(|cluster| cluster.member(1).system_id = Some("99".to_owned()));
     assert_eq!(
-        foreign.finding(Code::TimelineDiverged).message,
+        foreign.finding(Code::TimelineDiverged).message.to_string(),
         "pod/db-1 has the data of a different cluster than db-0: cluster ID 99, not 71"
     );
 }
@@ -124,13 +124,19 @@ fn data_of_two_clusters_is_reported_even_without_a_primary() {
         cluster.member(1).system_id = Some("99".to_owned());
         cluster.member(2).system_id = None;
     });
-    assert_eq!(cluster.finding(Code::TimelineDiverged).message, "statefulset/db has members of 2 different clusters");
+    assert_eq!(
+        cluster.finding(Code::TimelineDiverged).message.to_string(),
+        "statefulset/db has members of 2 different clusters"
+    );
 }
 
 #[test]
 fn lag_is_reported_only_above_the_limit() {
     let cluster = TestCluster::with(|cluster| *cluster.member(2) = mk_replica("db-2", 18 << 20));
-    assert_eq!(cluster.finding(Code::LagHigh).message, "pod/db-2 is 18Mi (4s) behind, limit 16Mi (--max-lag)");
+    assert_eq!(
+        cluster.finding(Code::LagHigh).message.to_string(),
+        "pod/db-2 is 18Mi (4s) behind, limit 16Mi (--max-lag)"
+    );
     assert!(!TestCluster::with(|cluster| *cluster.member(2) = mk_replica("db-2", 16 << 20)).has_finding(Code::LagHigh));
     let unknown = TestCluster::with(|cluster| cluster.member(2).lag = None);
     assert!(!unknown.has_finding(Code::LagHigh));
@@ -139,7 +145,7 @@ fn lag_is_reported_only_above_the_limit() {
 #[test]
 fn paused_replay_is_reported() {
     let cluster = TestCluster::with(|cluster| cluster.member(2).replay_paused = true);
-    assert_eq!(cluster.finding(Code::ReplayPaused).message, "pod/db-2 has replay paused");
+    assert_eq!(cluster.finding(Code::ReplayPaused).message.to_string(), "pod/db-2 has replay paused");
     assert!(!TestCluster::healthy().has_finding(Code::ReplayPaused));
 }
 
@@ -153,7 +159,7 @@ fn too_few_synchronous_standbys_are_critical() {
     };
     let finding = rule(Known::Value(1)).finding(Code::SyncStandbyMissing);
     assert_eq!(
-        (finding.severity, finding.message.as_str()),
+        (finding.severity, finding.message.to_string().as_str()),
         (Severity::Critical, "statefulset/db has 1 of 2 synchronous replicas (ANY 2 (db_1, db_2))")
     );
     assert!(!rule(Known::Value(2)).has_finding(Code::SyncStandbyMissing));
@@ -165,7 +171,7 @@ fn an_inactive_slot_retains_wal() {
     let with = |slot: Slot| TestCluster::with(|cluster| cluster.topology.slots = vec![slot]);
     let finding = with(slot("db-0", false, 2 * GIB)).finding(Code::SlotInactive);
     assert_eq!(
-        (finding.severity, finding.message.as_str()),
+        (finding.severity, finding.message.to_string().as_str()),
         (Severity::Warning, "pod/db-0 retains 2Gi of WAL for inactive replication slot old")
     );
     assert_eq!(with(slot("db-0", false, 10 * GIB)).finding(Code::SlotInactive).severity, Severity::Critical);
@@ -178,7 +184,7 @@ fn an_inactive_slot_retains_wal() {
     let reported = two.findings(Code::SlotInactive);
     assert_eq!(reported.len(), 1);
     assert_eq!(
-        reported[0].message,
+        reported[0].message.to_string(),
         "pod/db-0 retains WAL for inactive slots: replication slot old (1Gi) and replication slot new (2Gi)"
     );
     assert_eq!(with(slot("db-0", false, 96)).finding(Code::SlotInactive).severity, Severity::Note);
@@ -192,7 +198,7 @@ fn an_inactive_slot_retains_wal() {
     );
     let lost = with(Slot { state: Some("lost".to_owned()), ..slot("db-0", false, 0) });
     assert_eq!(
-        lost.finding(Code::SlotInactive).message,
+        lost.finding(Code::SlotInactive).message.to_string(),
         "pod/db-0 has replication slot old, which was invalidated (wal_status lost)"
     );
 }
@@ -201,9 +207,15 @@ fn an_inactive_slot_retains_wal() {
 fn members_without_pod_and_pods_without_member_are_reported() {
     let non_member =
         TestCluster::with(|cluster| cluster.topology.members_without_pod = Known::Value(vec!["db-9".to_owned()]));
-    assert_eq!(non_member.finding(Code::MemberWithoutPod).message, "statefulset/db has member db-9, which has no pod");
+    assert_eq!(
+        non_member.finding(Code::MemberWithoutPod).message.to_string(),
+        "statefulset/db has member db-9, which has no pod"
+    );
     let unknown = TestCluster::with(|cluster| drop(cluster.topology.members.remove(2)));
-    assert_eq!(unknown.finding(Code::PodWithoutMember).message, "pod/db-2 runs without being a member of the cluster");
+    assert_eq!(
+        unknown.finding(Code::PodWithoutMember).message.to_string(),
+        "pod/db-2 runs without being a member of the cluster"
+    );
     assert!(!TestCluster::healthy().has_finding(Code::MemberWithoutPod));
     assert!(!TestCluster::healthy().has_finding(Code::PodWithoutMember));
 }
@@ -214,14 +226,14 @@ fn a_service_or_label_for_writes_must_not_select_a_replica() {
         cluster.pod(1).meta.labels.insert("example.com/role".to_owned(), "primary".to_owned());
     };
     let finding = TestCluster::with(mislabelled).finding(Code::WritesToReplica);
-    assert_eq!(finding.message, "pod/db-1 is labelled example.com/role=primary despite being a replica");
+    assert_eq!(finding.message.to_string(), "pod/db-1 is labelled example.com/role=primary despite being a replica");
     let with_service = TestCluster::with(|cluster| {
         mislabelled(cluster);
         let selector = [("app", "db"), ("example.com/role", "primary")];
         cluster.snapshot.services.push(mk_service("db-rw", &selector));
     });
     assert_eq!(
-        with_service.finding(Code::WritesToReplica).message,
+        with_service.finding(Code::WritesToReplica).message.to_string(),
         "service/db-rw sends writes to db-1, which is a replica"
     );
     let right = TestCluster::with(|cluster| {
@@ -240,7 +252,7 @@ fn a_service_for_writes_that_selects_one_pod_must_select_the_primary() {
     };
     let finding = pinned("db-primary", "db-1").finding(Code::WritesToReplica);
     assert_eq!(
-        finding.next.as_deref(),
+        next(&finding).as_deref(),
         Some(
             "kubectl patch service db-primary --type merge -p \
              '{\"spec\":{\"selector\":{\"statefulset.kubernetes.io/pod-name\":\"db-0\"}}}' -n shop"
@@ -257,7 +269,8 @@ fn members_that_do_not_respond_are_one_finding_per_reason() {
         let why = "no answer within 5s";
         cluster.snapshot.probes = vec![failed("db-0", why), failed("db-1", why), failed("db-2", "psql: not found")];
     });
-    let messages: Vec<_> = cluster.findings(Code::ProbeFailed).into_iter().map(|finding| finding.message).collect();
+    let messages: Vec<_> =
+        cluster.findings(Code::ProbeFailed).into_iter().map(|finding| finding.message.to_string()).collect();
     assert_eq!(
         messages,
         [
@@ -274,7 +287,7 @@ fn members_that_were_not_queried_are_not_reported_as_failed() {
         cluster.gap(Resource::Probes, "not asked (--no-probe)");
     });
     assert!(!cluster.has_finding(Code::ProbeFailed));
-    assert_eq!(cluster.finding(Code::NotRead).message, "roles unknown (not asked (--no-probe))");
+    assert_eq!(cluster.finding(Code::NotRead).message.to_string(), "roles unknown (not asked (--no-probe))");
     assert!(!TestCluster::with(TestCluster::without_roles).has_finding(Code::ProbeFailed));
 }
 
@@ -291,13 +304,9 @@ fn the_output_of_an_earlier_pod_is_ignored() {
 #[test]
 fn findings_of_the_engine_are_included() {
     let cluster = TestCluster::with(|cluster| {
-        cluster.topology.findings = vec![Finding::new(
-            Severity::Warning,
-            Code::FailoverPaused,
-            "statefulset/db",
-            "statefulset/db is paused".to_owned(),
-        )];
+        cluster.topology.findings =
+            vec![Finding::new(Severity::Warning, Code::FailoverPaused, Subject::Set("db".into()), "is paused")];
     });
-    assert_eq!(cluster.finding(Code::FailoverPaused).message, "statefulset/db is paused");
+    assert_eq!(cluster.finding(Code::FailoverPaused).message.to_string(), "statefulset/db is paused");
     assert!(!TestCluster::healthy().has_finding(Code::FailoverPaused));
 }

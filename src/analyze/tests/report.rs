@@ -1,9 +1,10 @@
 use std::collections::BTreeSet;
 
 use super::build::*;
+use crate::analyze::report::Report;
 use crate::analyze::{Analysis, Criteria, DEFAULT_MAX_LAG_BYTES, analyze};
 use crate::engine::ENGINE_ANNOTATION;
-use crate::model::{Code, Known, PodName, Resource, Sessions, Snapshot};
+use crate::model::{Code, Finding, Known, PodName, Resource, Sessions, Snapshot};
 
 fn criteria() -> Criteria {
     Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: None }
@@ -14,7 +15,7 @@ fn a_healthy_cluster_has_no_findings() {
     let report = TestCluster::healthy().report();
     assert_eq!(report.findings, []);
     assert_eq!(report.orphaned_claims, []);
-    assert_eq!(report.head.verdict, "safe to stop: db-1 or db-2, one at a time");
+    assert_eq!(report.head.verdict.to_string(), "safe to stop: db-1 or db-2, one at a time");
     assert_eq!(report.head.primaries, Known::Value(vec![PodName::from("db-0")]));
     assert_eq!(report.head.timeline, Some(4));
     assert_eq!(report.head.sessions, Known::Value(Sessions { active: 3, idle: 9, ..Sessions::default() }));
@@ -22,6 +23,14 @@ fn a_healthy_cluster_has_no_findings() {
     assert_eq!(report.head.classes, ["fast"]);
     assert_eq!(report.rows[1].zone.as_deref(), Some("b"));
     assert_eq!(report.rows[1].claims[0].access_modes, "RWO");
+}
+
+#[test]
+fn the_planner_gets_one_finding_for_each_object() {
+    let cluster = TestCluster::with(|cluster| (1..3).for_each(|at| cluster.member(at).replay_paused = true));
+    assert_eq!(cluster.messages(), ["pods db-1 and db-2 have replay paused"]);
+    let messages: Vec<String> = cluster.facts().findings.iter().map(Finding::message).collect();
+    assert_eq!(messages, ["pod/db-1 has replay paused", "pod/db-2 has replay paused"]);
 }
 
 #[test]
@@ -67,7 +76,7 @@ fn unreadable_objects_are_one_finding_and_not_reported_as_missing() {
     let notes = cluster.findings(Code::NotRead);
     assert_eq!(notes.len(), 1, "one reason is one note");
     for noun in ["PVCs", "PVs", "nodes", "PDBs", "Services", "EndpointSlices", "volume usage"] {
-        assert!(notes[0].message.contains(noun), "{noun}: {}", notes[0].message);
+        assert!(notes[0].message.to_string().contains(noun), "{noun}: {}", notes[0].message);
     }
 }
 
@@ -128,6 +137,7 @@ fn a_report_does_not_depend_on_the_other_statefulsets() {
     let reports = analyze(&snapshot, &criteria());
     assert_eq!(reports.len(), 1000);
     assert_eq!(reports[999].head.ready, 10);
-    let alone = Analysis::new(&snapshot, &criteria()).database(&[&snapshot.workloads[7]]).reports.remove(0);
+    let alone =
+        Report::of_sets(Analysis::new(&snapshot, &criteria()).database(&[&snapshot.workloads[7]]).sets).remove(0);
     assert_eq!(alone, reports[7]);
 }

@@ -1,5 +1,5 @@
 use super::build::*;
-use crate::analyze::report::Rollout;
+use crate::analyze::facts::Rollout;
 use crate::model::{ClaimPolicy, Code, ContainerState, Phase, PodManagement, REVISION_LABEL, Severity, UpdateStrategy};
 
 /// Changes the template; only the named ordinals have the new revision.
@@ -32,7 +32,7 @@ fn a_rollout_blocked_by_a_pod_of_an_old_revision_suggests_the_rollout() {
     });
     let finding = cluster.finding(Code::RolloutStuck);
     assert_eq!(
-        finding.message,
+        finding.message.to_string(),
         "pod/db-2 has an old revision and blocks the rollout of db: container postgres: ImagePullBackOff"
     );
     assert_eq!(commands(&finding), ["kubectl stateful rollout db -n shop"]);
@@ -47,7 +47,7 @@ fn a_rollout_whose_new_revision_fails_names_the_last_good_revision() {
     });
     let finding = cluster.finding(Code::RolloutStuck);
     assert_eq!(commands(&finding), ["kubectl stateful rollout db --to-revision rev-1 -n shop"]);
-    assert_eq!(cluster.report().first_problem().map(|cause| commands(cause)[1]), Some(commands(&finding)[0]));
+    assert_eq!(cluster.report().first_problem().map(|cause| commands(cause).remove(1)), commands(&finding).pop());
 }
 
 #[test]
@@ -102,10 +102,10 @@ fn a_partition_that_keeps_pods_on_the_old_revision_is_a_warning() {
     });
     let finding = cluster.finding(Code::PartitionLeft);
     assert_eq!(
-        (finding.severity, finding.message.as_str()),
+        (finding.severity, finding.message.to_string().as_str()),
         (Severity::Warning, "statefulset/db has partition 2, which keeps db-0 and db-1 on the old revision")
     );
-    assert_eq!(commands(&finding).pop(), Some("kubectl stateful rollout db -n shop"));
+    assert_eq!(commands(&finding).pop().as_deref(), Some("kubectl stateful rollout db -n shop"));
     assert_eq!(cluster.report().head.rollout, Rollout::Partitioned { updated: 1, partition: 2 });
 }
 
@@ -125,7 +125,7 @@ fn a_partition_without_a_rollout_is_a_note() {
     let left = TestCluster::with(|cluster| cluster.set().update = partition(3));
     let finding = left.finding(Code::PartitionLeft);
     assert_eq!(
-        (finding.severity, finding.message.as_str()),
+        (finding.severity, finding.message.to_string().as_str()),
         (Severity::Note, "statefulset/db has partition 3: template changes reach no pod")
     );
     assert!(!TestCluster::with(|cluster| cluster.set().update = partition(0)).has_finding(Code::PartitionLeft));
@@ -138,7 +138,7 @@ fn with_on_delete_old_pods_wait_to_be_deleted() {
         cluster.set().update = UpdateStrategy::OnDelete;
     });
     assert_eq!(
-        cluster.finding(Code::OnDeletePending).message,
+        cluster.finding(Code::OnDeletePending).message.to_string(),
         "statefulset/db waits for db-0 and db-1 to be deleted: they have an old revision"
     );
     let complete = TestCluster::with(|cluster| {
@@ -152,7 +152,7 @@ fn with_on_delete_old_pods_wait_to_be_deleted() {
 fn a_statefulset_that_is_being_deleted_shows_whether_its_pvcs_are_kept() {
     let kept = TestCluster::with(|cluster| cluster.set().meta.deleting = ago(10));
     assert_eq!(kept.finding(Code::SetDeleting).severity, Severity::Warning);
-    assert_eq!(kept.report().head.verdict, "being deleted; no pod is safe to stop");
+    assert_eq!(kept.report().head.verdict.to_string(), "being deleted; no pod is safe to stop");
     let deleted = TestCluster::with(|cluster| {
         cluster.set().meta.deleting = ago(10);
         cluster.set().when_deleted = ClaimPolicy::Delete;
@@ -165,7 +165,7 @@ fn a_statefulset_that_is_being_deleted_shows_whether_its_pvcs_are_kept() {
 fn a_controller_that_has_not_observed_the_latest_generation_is_reported() {
     let cluster = TestCluster::with(|cluster| cluster.set().generation = 4);
     assert_eq!(
-        cluster.finding(Code::ControllerBehind).message,
+        cluster.finding(Code::ControllerBehind).message.to_string(),
         "statefulset/db has generation 4, but the controller has only observed generation 1"
     );
     let unreported = TestCluster::with(|cluster| cluster.set().status.observed_generation = None);
@@ -177,7 +177,7 @@ fn retention_policies_that_delete_data_suggest_the_command_to_change_them() {
     let scaled = TestCluster::with(|cluster| cluster.set().when_scaled = ClaimPolicy::Delete);
     let finding = scaled.finding(Code::PolicyDeletesData);
     assert_eq!(finding.severity, Severity::Warning);
-    assert!(finding.next.unwrap().contains("{\"whenScaled\":\"Retain\"}"));
+    assert!(next(&finding).unwrap().contains("{\"whenScaled\":\"Retain\"}"));
     let deleted = TestCluster::with(|cluster| cluster.set().when_deleted = ClaimPolicy::Delete);
     assert_eq!(deleted.finding(Code::PolicyDeletesData).severity, Severity::Note);
     let no_claims = TestCluster::with(|cluster| {

@@ -2,7 +2,7 @@
 
 use super::build::TestCluster;
 use crate::model::{
-    Code, Known, RELOCATION_TAINT, Role, RunState, Taint, UnfinishedRun, fence_taint, relocation_taint_value,
+    Code, Known, RELOCATION_TAINT, Role, RunState, Subject, Taint, UnfinishedRun, fence_taint, relocation_taint_value,
 };
 
 /// The suggestions for a taint that keeps db-0 from starting, after an abandoned run.
@@ -18,10 +18,17 @@ fn suggestions(states: &[RunState], role_of_db_1: Role) -> Vec<Option<String>> {
     "Pending".clone_into(&mut cluster.pod(0).phase);
     cluster.member(0).role = Known::Unknown("not running".to_owned());
     cluster.member(1).role = Known::Value(role_of_db_1);
-    let run = |&state| UnfinishedRun { workload: workload.clone(), summary: String::new(), changes: Vec::new(), state };
+    let run = |&state| UnfinishedRun {
+        workload: workload.clone(),
+        summary: String::new(),
+        changes: Vec::new(),
+        is_migration: false,
+        state,
+    };
     cluster.snapshot.runs = Some(states.iter().map(run).collect());
-    let of_nodes = cluster.findings(Code::RunLeftover).into_iter().filter(|one| one.subject.starts_with("node/"));
-    of_nodes.map(|one| one.next.and_then(|command| command.split(' ').nth(1).map(str::to_owned))).collect()
+    let of_nodes =
+        cluster.findings(Code::RunLeftover).into_iter().filter(|one| matches!(one.subject, Subject::Node(_)));
+    of_nodes.map(|one| one.next.and_then(|command| command.to_string().split(' ').nth(1).map(str::to_owned))).collect()
 }
 
 #[test]

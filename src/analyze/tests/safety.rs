@@ -29,11 +29,11 @@ const BLOCKERS: &[Case] = &[
         |cluster| cluster.member(2).incomplete = Some("has stopped".to_owned()),
         ["no primary", "no lag", "yes"],
     ),
-    ("a replica is down", |cluster| cluster.not_ready(2), ["no primary", "no lastCopy", "no alreadyDown"]),
+    ("a replica is down", |cluster| cluster.not_ready(2), ["no primary", "no lastReplica", "no alreadyDown"]),
     (
         "a lower ordinal is down under OrderedReady",
         |cluster| cluster.not_ready(1),
-        ["no primary", "no alreadyDown", "no lowerOrdinals lastCopy"],
+        ["no primary", "no alreadyDown", "no lowerOrdinals lastReplica"],
     ),
     (
         "a lower ordinal is down under Parallel",
@@ -41,12 +41,12 @@ const BLOCKERS: &[Case] = &[
             cluster.set().pod_management = PodManagement::Parallel;
             cluster.not_ready(1);
         },
-        ["no primary", "no alreadyDown", "no lastCopy"],
+        ["no primary", "no alreadyDown", "no lastReplica"],
     ),
     (
         "a replica is disconnected",
         |cluster| cluster.member(2).receiving = Some(Known::Value(false)),
-        ["no primary", "no lastCopy", "yes"],
+        ["no primary", "no lastReplica", "yes"],
     ),
     ("the lag of a needed copy is unknown", |cluster| no_lag(cluster, 2), ["no primary", "unknown lag", "yes"]),
     (
@@ -80,7 +80,7 @@ const BLOCKERS: &[Case] = &[
     (
         "two primaries",
         |cluster| *cluster.member(1) = mk_primary("db-1"),
-        ["no primary", "no primary", "no twoPrimaries"],
+        ["no twoPrimaries", "no twoPrimaries", "no twoPrimaries"],
     ),
     (
         "a standby cluster",
@@ -118,7 +118,11 @@ const BLOCKERS: &[Case] = &[
         |cluster| sync(cluster, 2, [SyncState::Quorum, SyncState::Quorum]),
         ["no primary", "no syncStandby", "no syncStandby"],
     ),
-    ("another timeline", |cluster| cluster.member(2).timeline = Some(9), ["no primary", "no lastCopy", "no diverged"]),
+    (
+        "another timeline",
+        |cluster| cluster.member(2).timeline = Some(9),
+        ["no primary", "no lastReplica", "no history"],
+    ),
     ("a volume on a cordoned node", |cluster| cluster.node(1).unschedulable = true, ["no primary", "no node", "yes"]),
     ("a terminating PVC", |cluster| cluster.claim(1).meta.deleting = ago(10), ["no primary", "no claim", "yes"]),
     (
@@ -138,7 +142,7 @@ fn all_reasons_against_stopping_an_ordinal_are_listed() {
 }
 
 const WITHOUT_ROLES: &[Case] = &[
-    ("no roles", |_| {}, ["unknown roleUnknown", "unknown roleUnknown", "unknown roleUnknown"]),
+    ("no roles", |_| {}, ["unknown roleUnconfirmed", "unknown roleUnconfirmed", "unknown roleUnconfirmed"]),
     ("no quorum would remain", |cluster| cluster.not_ready(2), ["no quorum", "no quorum", "no alreadyDown"]),
     (
         "one member is ready",
@@ -189,7 +193,7 @@ fn the_only_member_is_never_safe() {
         cluster.topology.members.truncate(1);
     });
     assert_eq!(cluster.safe(0), "no primary lastCopy");
-    assert_eq!(cluster.report().head.verdict, "no pod is safe to stop");
+    assert_eq!(cluster.report().head.verdict.to_string(), "no pod is safe to stop");
 }
 
 #[test]
@@ -200,7 +204,7 @@ fn a_pod_that_would_restart_with_a_broken_revision_is_not_safe_to_stop() {
         cluster.pod(2).meta.labels.insert(crate::model::REVISION_LABEL.to_owned(), "rev-2".to_owned());
         cluster.not_ready(2);
     });
-    assert_eq!(cluster.safe(1), "no rollout lastCopy");
+    assert_eq!(cluster.safe(1), "no rollout lastReplica");
 }
 
 #[test]
@@ -211,7 +215,7 @@ fn a_pod_whose_data_is_not_on_a_pvc_is_not_safe_to_stop() {
             pod.claims.clear();
         }
     });
-    assert_eq!(cluster.safe(1), "no noClaim");
+    assert_eq!(cluster.safe(1), "no ephemeral");
 }
 
 #[test]
@@ -242,6 +246,6 @@ fn the_verdict_lists_the_pods_that_are_safe_to_stop() {
         (|cluster| cluster.set().when_scaled = ClaimPolicy::Delete, "safe to stop: db-1 or db-2, one at a time"),
     ];
     for (change, words) in cases {
-        assert_eq!(TestCluster::with(change).report().head.verdict, words);
+        assert_eq!(TestCluster::with(change).report().head.verdict.to_string(), words);
     }
 }

@@ -1,7 +1,8 @@
 use super::build::*;
+use crate::analyze::facts::{NodeIndex, Reach};
 use crate::model::{
-    Code, EphemeralKind, EphemeralVolume, RELOCATION_TAINT, RETAINED_LABEL, Requirement, Resource, Severity, Taint,
-    VolumeUsage, ZONE_LABEL,
+    Code, EphemeralKind, EphemeralVolume, NodeTerm, RELOCATION_TAINT, RETAINED_LABEL, Requirement, Resource, Severity,
+    Taint, Volume, VolumeUsage, ZONE_LABEL,
 };
 
 fn usage(used_percent: u64, used_inodes_percent: u64, capacity: u64) -> VolumeUsage {
@@ -22,7 +23,7 @@ fn usage(used_percent: u64, used_inodes_percent: u64, capacity: u64) -> VolumeUs
 #[test]
 fn a_missing_pv_of_a_bound_pvc_is_reported() {
     let cluster = TestCluster::with(|cluster| drop(cluster.snapshot.volumes.remove(1)));
-    assert_eq!(cluster.finding(Code::VolumeMissing).message, "pv/pv-1 (data-db-1) does not exist");
+    assert_eq!(cluster.finding(Code::VolumeMissing).message.to_string(), "pv/pv-1 (data-db-1) does not exist");
 }
 
 #[test]
@@ -32,7 +33,7 @@ fn unreadable_pvs_are_not_reported_as_missing() {
         cluster.gap(Resource::Volumes, "forbidden: list persistentvolumes");
     });
     assert!(!cluster.has_finding(Code::VolumeMissing));
-    assert_eq!(cluster.finding(Code::NotRead).message, "PVs unknown (forbidden: list persistentvolumes)");
+    assert_eq!(cluster.finding(Code::NotRead).message.to_string(), "PVs unknown (forbidden: list persistentvolumes)");
 }
 
 #[test]
@@ -73,7 +74,10 @@ fn a_failed_pv_shows_its_message() {
         cluster.volume(0).phase = "Failed".to_owned();
         cluster.volume(0).message = "could not be recycled.".to_owned();
     });
-    assert_eq!(cluster.finding(Code::VolumeFailed).message, "pv/pv-0 (data-db-0) has failed: could not be recycled");
+    assert_eq!(
+        cluster.finding(Code::VolumeFailed).message.to_string(),
+        "pv/pv-0 (data-db-0) has failed: could not be recycled"
+    );
     assert!(
         !TestCluster::with(|cluster| cluster.volume(0).phase = "Available".to_owned()).has_finding(Code::VolumeFailed)
     );
@@ -83,12 +87,12 @@ fn a_failed_pv_shows_its_message() {
 fn a_pv_that_belongs_to_another_or_an_earlier_pvc_is_reported() {
     let cluster = TestCluster::with(|cluster| cluster.volume(0).claim.as_mut().unwrap().uid = "uid-before".into());
     assert_eq!(
-        cluster.finding(Code::VolumeOfAnotherClaim).message,
+        cluster.finding(Code::VolumeOfAnotherClaim).message.to_string(),
         "pv/pv-0 (data-db-0) belongs to an earlier PVC of the same name"
     );
     let renamed = TestCluster::with(|cluster| cluster.volume(0).claim.as_mut().unwrap().name = "other".into());
     assert_eq!(
-        renamed.finding(Code::VolumeOfAnotherClaim).message,
+        renamed.finding(Code::VolumeOfAnotherClaim).message.to_string(),
         "pv/pv-0 (data-db-0) belongs to pvc/other in namespace shop"
     );
 }
@@ -113,7 +117,7 @@ fn a_volume_is_reported_from_85_percent_of_its_bytes_or_inodes() {
             None => assert!(!cluster.has_finding(Code::VolumeFull), "{bytes} {inodes}"),
             Some((severity, message)) => {
                 let finding = cluster.finding(Code::VolumeFull);
-                assert_eq!((finding.severity, finding.message.as_str()), (severity, message));
+                assert_eq!((finding.severity, finding.message.to_string().as_str()), (severity, message));
             }
         }
     }
@@ -123,7 +127,7 @@ fn a_volume_is_reported_from_85_percent_of_its_bytes_or_inodes() {
 fn for_a_directory_on_a_node_the_nodes_disk_counts() {
     let cluster = TestCluster::with(|cluster| cluster.snapshot.usage = vec![usage(90, 0, 400 * GIB)]);
     assert_eq!(
-        cluster.finding(Code::VolumeFull).message,
+        cluster.finding(Code::VolumeFull).message.to_string(),
         "pvc/data-db-1 is a directory on a disk of node-2 that is 90% full (360Gi of 400Gi)"
     );
 }
@@ -132,7 +136,7 @@ fn for_a_directory_on_a_node_the_nodes_disk_counts() {
 fn a_volume_pinned_to_a_missing_node_is_critical() {
     let cluster = TestCluster::with(|cluster| drop(cluster.snapshot.nodes.remove(1)));
     let finding = cluster.finding(Code::VolumeNodeGone);
-    assert_eq!(finding.message, "pv/pv-1 (data-db-1) is pinned to node/node-2, which does not exist");
+    assert_eq!(finding.message.to_string(), "pv/pv-1 (data-db-1) is pinned to node/node-2, which does not exist");
     let unread = TestCluster::with(|cluster| {
         cluster.snapshot.nodes.clear();
         cluster.gap(Resource::Nodes, "forbidden: list nodes");
@@ -149,7 +153,7 @@ fn a_volume_can_be_pinned_by_node_name() {
         cluster.node(1).unschedulable = true;
     });
     assert_eq!(
-        cluster.finding(Code::VolumeNodeCordoned).message,
+        cluster.finding(Code::VolumeNodeCordoned).message.to_string(),
         "pv/pv-1 (data-db-1) is pinned to node-2, which is cordoned"
     );
 }
@@ -158,8 +162,8 @@ fn a_volume_can_be_pinned_by_node_name() {
 fn volumes_of_a_failed_node_show_since_when() {
     let cluster = TestCluster::with(|cluster| cluster.node_down(1));
     let finding = cluster.finding(Code::VolumeNodeNotReady);
-    assert_eq!(finding.message, "pv/pv-1 (data-db-1) is pinned to node-2, which has been NotReady for 10m");
-    assert_eq!(finding.next.as_deref(), Some("kubectl describe node node-2"));
+    assert_eq!(finding.message.to_string(), "pv/pv-1 (data-db-1) is pinned to node-2, which has been NotReady for 10m");
+    assert_eq!(next(&finding).as_deref(), Some("kubectl describe node node-2"));
 }
 
 #[test]
@@ -195,7 +199,7 @@ fn all_volumes_in_one_zone_are_reported_only_if_another_zone_has_nodes() {
         }
     };
     assert_eq!(
-        TestCluster::with(in_zone_a).finding(Code::VolumesInOneZone).message,
+        TestCluster::with(in_zone_a).finding(Code::VolumesInOneZone).message.to_string(),
         "statefulset/db has all volumes in zone a, although zones b and c have nodes, too"
     );
     let only_zone = TestCluster::with(|cluster| {
@@ -216,7 +220,7 @@ fn a_database_without_a_pvc_is_critical() {
     };
     let finding = TestCluster::with(without_home).finding(Code::DataWithoutClaim);
     assert_eq!(
-        (finding.severity, finding.message.as_str()),
+        (finding.severity, finding.message.to_string().as_str()),
         (Severity::Critical, "statefulset/db stores the data of container postgres (postgres) outside of PVCs")
     );
     let cache = TestCluster::with(|cluster| {
@@ -237,7 +241,7 @@ fn a_database_without_a_pvc_is_critical() {
         cluster.set().template.ephemeral_volumes = vec![volume];
     });
     assert_eq!(
-        node_directory.finding(Code::DataWithoutClaim).message,
+        node_directory.finding(Code::DataWithoutClaim).message.to_string(),
         "statefulset/db stores the data of container postgres (postgres) in a hostPath volume"
     );
 }
@@ -275,9 +279,9 @@ fn a_node_that_an_interrupted_migration_blocks_is_reported_with_its_run() {
     });
     let finding = cluster.finding(Code::VolumeNodeTainted);
     assert!(
-        finding.message.contains("node-3, which is blocked by migrate run 20261121-093015-001"),
+        finding.message.to_string().contains("node-3, which is blocked by migrate run 20261121-093015-001"),
         "{}",
-        finding.message
+        finding.message.to_string()
     );
     assert_eq!(cluster.safe(2), "no node");
     let other = TestCluster::with(|cluster| {
@@ -297,7 +301,26 @@ fn a_volume_retained_by_a_migration_is_only_a_note() {
     });
     let finding = cluster.finding(Code::VolumeRetained);
     assert_eq!(finding.severity, Severity::Note);
-    assert_eq!(finding.next.as_deref(), Some("kubectl stateful migrate db-2 --finish -n shop"));
+    assert_eq!(next(&finding).as_deref(), Some("kubectl stateful migrate db-2 --finish -n shop"));
     assert!(!cluster.has_finding(Code::VolumeReleased));
     assert!(!TestCluster::healthy().has_finding(Code::VolumeRetained));
+}
+
+#[test]
+fn the_reach_of_a_volume_follows_from_its_affinity_and_the_nodes() {
+    let nodes = TestCluster::healthy().snapshot.nodes;
+    let host = "kubernetes.io/hostname";
+    for (terms, reach) in [
+        (vec![], Reach::Anywhere),
+        (vec![requirement(host, &["node-2"])], Reach::Node("node-2")),
+        (vec![requirement(host, &["deleted"])], Reach::Node("deleted")),
+        (vec![requirement(host, &["node-1"]), requirement(host, &["node-2"])], Reach::SomeNodes),
+        // It has only one node for now.
+        (vec![requirement(ZONE_LABEL, &["a"])], Reach::Zone("a")),
+        (vec![requirement(ZONE_LABEL, &["a", "b"])], Reach::SomeNodes),
+    ] {
+        let node_terms = terms.into_iter().map(|one| NodeTerm { labels: vec![one], fields: Vec::new() }).collect();
+        let volume = Volume { node_terms, ..Volume::default() };
+        assert_eq!(NodeIndex::new(&nodes).reach(&volume), reach);
+    }
 }

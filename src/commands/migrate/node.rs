@@ -6,6 +6,7 @@ use tokio::time::Instant;
 
 use super::{Args, Member};
 use crate::analyze::DEFAULT_MAX_LAG_BYTES;
+use crate::analyze::facts::{NodeIndex, Reach};
 use crate::cluster::{Cluster, Scope};
 use crate::collect::{Keep, ReadRequest, read_cluster};
 use crate::commands::Context;
@@ -14,7 +15,7 @@ use crate::commands::promote::{default_switchover, plan_promotion};
 use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::model::{Claim, Node, NodeName, Pod, PodName, Resource, Workload};
+use crate::model::{Claim, NodeName, Pod, PodName, Resource, Workload};
 use crate::phrase::{count, kubectl, list};
 use crate::plan::{Consent, Effect, Goal, Plan};
 use crate::view::restart::{Action, Outline};
@@ -215,6 +216,7 @@ async fn members_on(
         let owner = pod.meta.controller()?;
         Some((snapshot.workloads.iter().find(|set| set.meta.uid == owner.uid)?.clone(), pod.name()))
     };
+    let nodes = NodeIndex::new(&snapshot.nodes);
     // After a drain or an interrupted migration, only its volume shows where a member is.
     let is_pinned = |pod: &Pod| {
         let own = |claim: &&Claim| {
@@ -222,10 +224,8 @@ async fn members_on(
         };
         let mut names = snapshot.claims.iter().filter(own).filter_map(|claim| claim.volume.as_ref());
         names.any(|name| {
-            snapshot.volumes.iter().filter(|volume| volume.name() == *name).any(|volume| {
-                let usable = snapshot.nodes.iter().filter(|one| volume.node_terms.iter().any(|term| term.matches(one)));
-                usable.map(Node::name).eq([node.clone()])
-            })
+            let volume = snapshot.volumes.iter().find(|volume| volume.name() == *name);
+            volume.is_some_and(|volume| nodes.reach(volume) == Reach::Node(node.as_str()))
         })
     };
     let is_on_node = |pod: &&Pod| pod.node.as_ref().map_or_else(|| is_pinned(pod), |own| own == node);

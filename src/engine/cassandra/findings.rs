@@ -15,12 +15,13 @@ pub(super) fn collect(workload: &Workload, probed_pods: &[ProbedPod<'_>], view: 
         found.extend(membership_change(workload, probed_pods, member));
     }
     found.extend(view.split.as_ref().map(|split| {
-        Finding::new(
+        Finding::sentence(
             Severity::Critical,
             Code::SeparateCluster,
-            &workload.database_display(),
-            format!("the nodes of {} form several rings: {split}", workload.database_display()),
+            workload.database_subject(),
+            format!("the nodes of {} form several rings", workload.database_display()),
         )
+        .evidence(split)
         .why("each ring has its own data; a node that is its own only seed starts a new ring")
     }));
     for probed in probed_pods {
@@ -35,13 +36,11 @@ pub(super) fn collect(workload: &Workload, probed_pods: &[ProbedPod<'_>], view: 
 }
 
 fn pod_finding(severity: Severity, code: Code, probed: &ProbedPod<'_>, predicate: &str, why: &str) -> Finding {
-    let pod = format!("pod/{}", probed.pod.meta.name);
-    let message = format!("{pod} {predicate}");
-    Finding::new(severity, code, &pod, message).why(why)
+    Finding::new(severity, code, probed.pod, predicate).why(why)
 }
 
 fn workload_finding(severity: Severity, code: Code, workload: &Workload, message: String, why: &str) -> Finding {
-    Finding::new(severity, code, &workload.database_display(), message).why(why)
+    Finding::sentence(severity, code, workload.database_subject(), message).why(why)
 }
 
 /// A pod whose node is down for others. Members without a pod are reported separately.
@@ -54,14 +53,14 @@ fn member_down(probed_pods: &[ProbedPod<'_>], member: &RingMember<'_>) -> Option
     let others: Vec<&str> = member.reported_up_by.iter().copied().filter(|pod| *pod != name).collect();
     let disagreement =
         if others.is_empty() { String::new() } else { format!(", but {} up", format_reporters(&others)) };
-    let predicate =
-        format!("is {} in the ring: {} down{disagreement}", member.state(), format_reporters(&member.reported_down_by));
+    let predicate = format!("is {} in the ring", member.state());
+    let evidence = format!("{} down{disagreement}", format_reporters(&member.reported_down_by));
     let why = if others.is_empty() {
         "its data has one replica less, and hints for missed writes are kept for a few hours only"
     } else {
         "nodes that cannot reach each other miss writes until a repair"
     };
-    Some(pod_finding(Severity::Warning, Code::MemberDown, probed, &predicate, why))
+    Some(pod_finding(Severity::Warning, Code::MemberDown, probed, &predicate, why).evidence(evidence))
 }
 
 fn format_reporters(pods: &[&str]) -> String {
@@ -91,26 +90,28 @@ fn membership_change(workload: &Workload, probed_pods: &[ProbedPod<'_>], member:
 /// A node that runs but does not serve clients.
 fn check_serving(probed: &ProbedPod<'_>) -> Option<Finding> {
     let mode = probed.netstats.value()?.mode.as_str();
-    let (predicate, why) = match mode {
+    let (predicate, evidence, why) = match mode {
         "DECOMMISSIONED" => (
-            "is decommissioned: it runs but is not in the ring",
+            "is decommissioned",
+            Some("it runs but is not in the ring"),
             "it does not start again on the same volume; it can rejoin only with an empty one",
         ),
         "DRAINED" | "DRAINING" => {
-            ("is drained: it runs but accepts no reads or writes", "restart it to serve clients again")
+            ("is drained", Some("it runs but accepts no reads or writes"), "restart it to serve clients again")
         }
         "DECOMMISSION_FAILED" => (
             "failed to decommission (DECOMMISSION_FAILED)",
+            None,
             "it is still a member; data that it has streamed so far is on two nodes",
         ),
         _ if probed.info.value().is_some_and(|info| info.native_transport_active == Some(false))
             && mode == "NORMAL" =>
         {
-            ("accepts no client connections (native transport is off)", "clients cannot connect to it")
+            ("accepts no client connections (native transport is off)", None, "clients cannot connect to it")
         }
         _ => return None,
     };
-    Some(pod_finding(Severity::Warning, Code::MemberNotServing, probed, predicate, why))
+    Some(pod_finding(Severity::Warning, Code::MemberNotServing, probed, predicate, why).optional_evidence(evidence))
 }
 
 /// A node that responds and is neither decommissioned nor in the ring.

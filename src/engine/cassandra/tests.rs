@@ -164,7 +164,7 @@ fn a_pod_that_restarts_outside_of_a_complete_ring_is_reported() {
     }];
     let is_reported = |name| {
         let topology = read(&ENGINE, &pods, &answers(name, "ca-1"));
-        topology.findings.iter().any(|finding| finding.message == "pod/ca-3 restarts and is not in the cluster")
+        topology.findings.iter().any(|finding| finding.message() == "pod/ca-3 restarts and is not in the cluster")
     };
     assert!(is_reported("left") && !is_reported("healthy"));
 }

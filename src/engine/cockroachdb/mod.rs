@@ -149,6 +149,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
             |pod: &&Pod| dead.is_empty() && nodes(outputs, pod).is_err() && !members().any(|node| node.belongs_to(pod));
         topology.findings.extend(restarting_non_members(workload, pods.iter().copied().filter(is_outside)));
         topology.members_without_pod = Known::Value(dead);
+        topology.member_ids = members().filter_map(|node| Some((node.name(), one_line(node.get("id")?)))).collect();
     }
     topology.cluster = listed.map(|nodes| {
         let members = || nodes.iter().filter(|node| node.membership() != Some("decommissioned"));

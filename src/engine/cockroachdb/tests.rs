@@ -35,7 +35,7 @@ fn a_decommissioned_node_that_restarts_is_reported() {
     for pod in &mut pods {
         pod.container_states.push(crate::model::ContainerState { restarts: 3, ..Default::default() });
     }
-    let messages: Vec<String> = read(&ENGINE, &pods, &outputs).findings.into_iter().map(|one| one.message).collect();
+    let messages: Vec<String> = read(&ENGINE, &pods, &outputs).findings.into_iter().map(|one| one.message()).collect();
     assert_eq!(messages, ["pod/ledger-crdb-2 restarts and is not in the cluster"]);
 }
 

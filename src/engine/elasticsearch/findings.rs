@@ -34,30 +34,26 @@ pub(super) fn collect(
     found
 }
 
-fn workload_finding(workload: &Workload, severity: Severity, code: Code, message: String, why: &str) -> Finding {
-    Finding::new(severity, code, &workload.database_display(), message).why(why)
-}
-
 fn check_health(workload: &Workload, view: &ClusterView) -> Option<Finding> {
     let health = view.health.value().filter(|health| health.status != "green")?;
     let severity = if health.status == "red" { Severity::Critical } else { Severity::Warning };
     let all = health.active_shards.saturating_add(health.unassigned_shards).saturating_add(health.initializing_shards);
     let all = count(all, "shard");
     let lost = view.shards.value().map(super::shards::Shards::describe_unavailable).unwrap_or_default();
-    let message = format!(
-        "cluster health of {} is {}: {} of {all} unassigned, {} initializing{lost}",
-        workload.database_display(),
-        one_line(&health.status),
-        health.unassigned_shards,
-        health.initializing_shards,
-    );
+    let message = format!("cluster health of {} is {}", workload.database_display(), one_line(&health.status));
+    let evidence =
+        format!("{} of {all} unassigned, {} initializing{lost}", health.unassigned_shards, health.initializing_shards);
     let why = match severity {
         Severity::Critical => "data in shards without an active copy cannot be read or written",
         Severity::Warning | Severity::Note => {
             "shards have fewer copies than configured: losing another node can lose data"
         }
     };
-    Some(workload_finding(workload, severity, Code::ShardsUnassigned, message, why))
+    Some(
+        Finding::sentence(severity, Code::ShardsUnassigned, workload.database_subject(), message)
+            .evidence(evidence)
+            .why(why),
+    )
 }
 
 fn check_single_copies(workload: &Workload, view: &ClusterView) -> Option<Finding> {
@@ -71,7 +67,7 @@ fn check_single_copies(workload: &Workload, view: &ClusterView) -> Option<Findin
             workload.database_display()
         );
         let why = "shards are unavailable while their node is down, and lost if its volume is lost";
-        workload_finding(workload, Severity::Warning, Code::SingleCopy, message, why)
+        Finding::sentence(Severity::Warning, Code::SingleCopy, workload.database_subject(), message).why(why)
     })
 }
 
@@ -91,9 +87,11 @@ fn check_allocation_settings(workload: &Workload, settings: &Settings) -> Vec<Fi
             } else {
                 continue;
             };
-            let message = format!("{} {restriction} ({kind} {})", workload.database_display(), one_line(key));
+            let predicate = format!("{restriction} ({kind} {})", one_line(key));
             let why = "expected during maintenance; if forgotten, nodes stay empty and missing copies are not rebuilt";
-            found.push(workload_finding(workload, Severity::Warning, Code::ExclusionLeft, message, why));
+            found.push(
+                Finding::new(Severity::Warning, Code::ExclusionLeft, workload.database_subject(), predicate).why(why),
+            );
         }
     }
     found
@@ -104,9 +102,8 @@ fn check_voting_exclusions(workload: &Workload, view: &ClusterView) -> Option<Fi
     let names: Vec<&str> =
         coordination.voting_config_exclusions.iter().map(|exclusion| exclusion.node_name.as_str()).collect();
     (!names.is_empty()).then(|| {
-        let message =
-            format!("{} excludes {} from voting (voting_config_exclusions)", workload.database_display(), few(&names));
+        let predicate = format!("excludes {} from voting (voting_config_exclusions)", few(&names));
         let why = "expected while a node is being removed; if forgotten, the cluster loses its quorum earlier";
-        workload_finding(workload, Severity::Warning, Code::ExclusionLeft, message, why)
+        Finding::new(Severity::Warning, Code::ExclusionLeft, workload.database_subject(), predicate).why(why)
     })
 }

@@ -7,7 +7,7 @@ use super::topology::ProbedPod;
 use crate::engine::addition::scale_back_command;
 use crate::engine::answer::one_line;
 use crate::engine::voting_group::{Membership, RaftRole, VotingGroup, is_majority};
-use crate::model::{Code, Finding, Known, Severity, Workload};
+use crate::model::{Code, Finding, Known, Pod, Severity, Workload};
 
 /// Returns all findings of the cluster.
 pub(super) fn collect(workload: &Workload, probed_pods: &[ProbedPod<'_>], group: &VotingGroup<'_>) -> Vec<Finding> {
@@ -34,7 +34,7 @@ pub(super) fn explain_unlisted(
     };
     let is_log_shorter = log(true) < log(false);
     let is_unlisted = |finding: &&mut Finding| {
-        finding.code == Code::PodWithoutMember && unlisted.iter().any(|pod| finding.subject == format!("pod/{pod}"))
+        finding.code == Code::PodWithoutMember && unlisted.iter().any(|pod| finding.subject.is_pod(pod))
     };
     for finding in findings.iter_mut().filter(is_unlisted) {
         REJOIN_HINT.clone_into(&mut finding.why);
@@ -55,20 +55,16 @@ fn alarms(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
     let errors = probed_pods.iter().filter_map(|probed| probed.status.as_ref().ok()).flat_map(|status| &status.errors);
     let raised: BTreeSet<&str> = errors.filter_map(|error| Some(error.split_once("alarm:")?.1.trim())).collect();
     let finding = |alarm: &str| {
-        Finding::new(
-            Severity::Critical,
-            Code::AlarmRaised,
-            &workload.database_display(),
-            format!("{} has an active alarm: {}", workload.database_display(), one_line(alarm)),
-        )
-        .why(match alarm {
-            "NOSPACE" => {
-                "a member's database has reached its space quota: writes are refused until it is compacted and \
+        Finding::new(Severity::Critical, Code::AlarmRaised, workload.database_subject(), "has an active alarm")
+            .evidence(one_line(alarm))
+            .why(match alarm {
+                "NOSPACE" => {
+                    "a member's database has reached its space quota: writes are refused until it is compacted and \
                  defragmented and the alarm is disarmed (`etcdctl alarm disarm`)"
-            }
-            "CORRUPT" => "the members have different data: find out first which of them is correct",
-            _ => "members refuse requests until the alarm is disarmed (`etcdctl alarm disarm`)",
-        })
+                }
+                "CORRUPT" => "the members have different data: find out first which of them is correct",
+                _ => "members refuse requests until the alarm is disarmed (`etcdctl alarm disarm`)",
+            })
     };
     raised.into_iter().map(finding).collect()
 }
@@ -76,14 +72,10 @@ fn alarms(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
 /// Members that replicate but do not vote yet.
 fn learners(group: &VotingGroup<'_>) -> Vec<Finding> {
     let learners = group.reports.iter().filter(|report| report.role == Ok(RaftRole::Learner));
-    let finding = |pod: String| {
-        Finding::new(
-            Severity::Note,
-            Code::MembersChanging,
-            &pod,
-            format!("{pod} is a learner: it replicates but has no vote"),
-        )
-        .why("it does not count for the quorum until it has caught up and is promoted (`etcdctl member promote`)")
+    let finding = |pod: &Pod| {
+        Finding::new(Severity::Note, Code::MembersChanging, pod, "is a learner")
+            .evidence("it replicates but has no vote")
+            .why("it does not count for the quorum until it has caught up and is promoted (`etcdctl member promote`)")
     };
-    learners.map(|report| finding(format!("pod/{}", report.pod.meta.name))).collect()
+    learners.map(|report| finding(report.pod)).collect()
 }

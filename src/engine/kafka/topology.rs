@@ -58,15 +58,17 @@ fn under_replicated(
     let affected: Vec<_> = partitions.iter().filter(|one| !one.is_reassigning && !lagging(one).is_empty()).collect();
     let brokers: BTreeSet<u32> = affected.iter().flat_map(|one| lagging(one)).collect();
     let name = |id: u32| copy_on(id, false, probed_pods).pod.map_or_else(|| format!("broker {id}"), |pod| pod.0);
-    let subject = workload.database_display();
-    let message = format!(
-        "{subject} has {}: {} not in sync on {}",
-        count(affected.len(), "under-replicated partition"),
+    let subject = workload.database_subject();
+    let predicate = format!("has {}", count(affected.len(), "under-replicated partition"));
+    let evidence = format!(
+        "{} not in sync on {}",
         few(&affected.iter().map(|one| one.name()).collect::<Vec<_>>()),
         few(&brokers.into_iter().map(name).collect::<Vec<_>>())
     );
     let why = "the brokers that are in sync cannot be stopped safely, so a rolling restart waits";
-    (!affected.is_empty()).then(|| Finding::new(Severity::Warning, Code::UnderReplicated, &subject, message).why(why))
+    (!affected.is_empty()).then(|| {
+        Finding::new(Severity::Warning, Code::UnderReplicated, &subject, predicate).evidence(evidence).why(why)
+    })
 }
 
 /// A throttle that a finished or abandoned reassignment has not removed.
@@ -74,10 +76,11 @@ fn leftover_throttle(workload: &Workload, partitions: &[Partition<'_>]) -> Optio
     let topics: BTreeSet<String> =
         partitions.iter().filter(|one| one.is_throttled).map(|one| one_line(one.topic)).collect();
     (!topics.is_empty() && !partitions.iter().any(|one| one.is_reassigning)).then(|| {
-        let subject = workload.database_display();
-        let message =
-            format!("{subject} throttles replication without a reassignment: {}", few(&Vec::from_iter(topics)));
-        Finding::new(Severity::Note, Code::ThrottleLeft, &subject, message)
+        let subject = workload.database_subject();
+        let predicate = "throttles replication without a reassignment";
+        let evidence = few(&Vec::from_iter(topics));
+        Finding::new(Severity::Note, Code::ThrottleLeft, &subject, predicate)
+            .evidence(evidence)
             .why("a broker that restarts catches up slowly, or never")
     })
 }

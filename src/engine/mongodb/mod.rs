@@ -235,10 +235,10 @@ fn no_valid_configuration(workload: &Workload, all: &[(&Pod, Result<Answer, Stri
         })
     };
     (!all.is_empty() && all.iter().all(is_idle)).then_some(())?;
-    let subject = workload.database_display();
-    let message = format!("{subject} has no member with a valid replica set configuration");
+    let subject = workload.database_subject();
+    let predicate = "has no member with a valid replica set configuration";
     Some(
-        Finding::new(Severity::Critical, Code::NoPrimary, &subject, message)
+        Finding::new(Severity::Critical, Code::NoPrimary, &subject, predicate)
             .why("nothing can be read or written")
             .option("if their addresses have changed, run `rs.reconfig(CONFIG, {force: true})` with DNS names on the member with the newest data", None)
             .option("if the replica set is new, run `rs.initiate()` on one member", None),

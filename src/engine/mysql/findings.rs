@@ -7,13 +7,13 @@ use super::probed_pod::{ProbedPod, responding, source};
 use super::semi_sync;
 use super::server::Server;
 use super::topology::{main_channel, role};
-use crate::model::{Code, Finding, Role, Severity};
+use crate::model::{Code, Finding, PodName, Role, Severity};
 
 /// Returns the findings of servers that use asynchronous or semi-synchronous replication.
 pub(super) fn replication_findings(probed_pods: &[ProbedPod<'_>], primary: Option<&Server>) -> Vec<Finding> {
     let circular = circular_replication(probed_pods);
     let pod_findings = |(probed, server): (&ProbedPod<'_>, &Server)| {
-        let pod = format!("pod/{}", probed.name());
+        let pod = probed.pod.name();
         let role = role(probed_pods, server);
         let replica = matches!(role, Role::Replica | Role::StandbyLeader);
         let detached_from = primary.filter(|_| role == Role::Detached);
@@ -36,7 +36,7 @@ pub(super) fn replication_findings(probed_pods: &[ProbedPod<'_>], primary: Optio
 
 /// A primary that was restored or has started empty. It lacks its own transactions, or most of those of a replica.
 fn primary_behind(probed_pods: &[ProbedPod<'_>], primary: &Server) -> Option<Finding> {
-    let name = responding(probed_pods).find(|(_, server)| std::ptr::eq(*server, primary))?.0.name();
+    let pod = responding(probed_pods).find(|(_, server)| std::ptr::eq(*server, primary))?.0.pod;
     let own = primary.executed_gtids()?;
     responding(probed_pods).find_map(|(probed, replica)| {
         let channel = main_channel(probed_pods, replica)?;
@@ -45,11 +45,9 @@ fn primary_behind(probed_pods: &[ProbedPod<'_>], primary: &Server) -> Option<Fin
         // A replica that receives can seem ahead because it was probed later.
         let has_lost_own = foreign != extra && !channel.is_receiving() && channel.receiver_error.is_some();
         (has_lost_own || foreign.without_origin(replica.uuid(), replica.id).count() > own.count()).then(|| {
-            let message = format!(
-                "pod/{name} is the primary with older data than its replica: {} also has {extra}",
-                probed.name()
-            );
-            Finding::new(Severity::Critical, Code::PrimaryBehind, &format!("pod/{name}"), message)
+            let predicate = "is the primary with older data than its replica";
+            let evidence = format!("{} also has {extra}", probed.name());
+            Finding::new(Severity::Critical, Code::PrimaryBehind, pod, predicate).evidence(evidence)
         })
     })
 }
@@ -62,10 +60,9 @@ fn circular_replication(probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
     };
     let (writable, _) =
         responding(probed_pods).find(|(_, server)| server.is_writable && probed_pods.iter().all(has_source))?;
-    let first = format!("pod/{}", writable.name());
-    let message = format!("{first} accepts writes, but every member replicates from another one");
+    let predicate = "accepts writes, but every member replicates from another one";
     Some(
-        Finding::new(Severity::Warning, Code::NoPrimary, &first, message)
+        Finding::new(Severity::Warning, Code::NoPrimary, writable.pod, predicate)
             .why("with circular replication, this program does not know which member is the primary")
             .option("if that is intended, make sure that only one member is writable", None),
     )
@@ -79,9 +76,10 @@ pub(super) fn server_findings(probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
             Finding::new(
                 Severity::Warning,
                 Code::ServerIdShared,
-                &format!("pod/{}", probed.name()),
-                format!("pod/{} has the same server_id as {}: {}", probed.name(), other.0.name(), server.id),
+                probed.pod,
+                format!("has the same server_id as {}", other.0.name()),
             )
+            .evidence(server.id)
             .why("a replica skips transactions that carry its own server_id")
         })
     });
@@ -98,36 +96,37 @@ pub(super) fn errant_transactions(primary: &Server, replica: &Server) -> Option<
 
 /// While writes go on, a replica that has skipped transactions cannot be told from one that has not reached them yet.
 fn incomplete_replica(
-    pod: &str,
+    pod: &PodName,
     probed_pods: &[ProbedPod<'_>],
     primary: Option<&Server>,
     replica: &Server,
 ) -> Option<Finding> {
-    let finding = |severity, message| Finding::new(severity, Code::ReplicaIncomplete, pod, message);
+    let finding = |severity, predicate| Finding::new(severity, Code::ReplicaIncomplete, pod, predicate);
     if let Some(gtids) = skipped(probed_pods, replica) {
         let why = "a replica skips those with its own server_id; it is no copy of the data, and cannot be promoted";
-        return Some(finding(Severity::Critical, format!("{pod} has skipped transactions: {gtids}")).why(why));
+        return Some(finding(Severity::Critical, "has skipped transactions").evidence(gtids).why(why));
     }
     let gtids = missing_history(primary?, replica)?;
     let why = "it is still catching up, or has skipped them because they have its own server_id";
-    Some(finding(Severity::Warning, format!("{pod} lacks transactions of an earlier primary: {gtids}")).why(why))
+    Some(finding(Severity::Warning, "lacks transactions of an earlier primary").evidence(gtids).why(why))
 }
 
-fn errant_replica(pod: &str, primary: &Server, replica: &Server) -> Option<Finding> {
+fn errant_replica(pod: &PodName, primary: &Server, replica: &Server) -> Option<Finding> {
     let gtids = errant_transactions(primary, replica)?;
     Some(
         Finding::new(
             Severity::Warning,
             Code::ErrantTransactions,
             pod,
-            format!("{pod} has errant transactions that the primary does not have: {gtids}"),
+            "has errant transactions that the primary does not have",
         )
+        .evidence(gtids)
         .why("the primary lacks them; promoting this replica would replicate them to all others"),
     )
 }
 
 /// A detached server, such as a failed primary after a failover, cannot replicate if it has errant transactions.
-fn diverged_without_source(pod: &str, primary: &Server, server: &Server) -> Option<Finding> {
+fn diverged_without_source(pod: &PodName, primary: &Server, server: &Server) -> Option<Finding> {
     let gtids = server.difference(primary).filter(|gtids| !gtids.is_empty())?;
     let number = match gtids.count() {
         None => "transactions".to_owned(),
@@ -139,57 +138,50 @@ fn diverged_without_source(pod: &str, primary: &Server, server: &Server) -> Opti
             Severity::Warning,
             Code::ErrantTransactions,
             pod,
-            format!("{pod} does not replicate and has {number} that the primary does not have: {gtids}"),
+            format!("does not replicate and has {number} that the primary does not have"),
         )
+        .evidence(gtids)
         .why("it cannot rejoin: it must be re-cloned, which discards these transactions"),
     )
 }
 
-fn replication_broken(pod: &str, channel: &Channel) -> Option<Finding> {
+fn replication_broken(pod: &PodName, channel: &Channel) -> Option<Finding> {
     let error = channel.applier_error.as_ref().filter(|_| !channel.is_applying())?;
     Some(
-        Finding::new(
-            Severity::Critical,
-            Code::ReplicationBroken,
-            pod,
-            format!("{pod} stopped applying transactions: {error}"),
-        )
-        .why("the lag keeps growing, and its data may differ from the primary's"),
+        Finding::new(Severity::Critical, Code::ReplicationBroken, pod, "stopped applying transactions")
+            .evidence(error)
+            .why("the lag keeps growing, and its data may differ from the primary's"),
     )
 }
 
-fn replay_delayed(pod: &str, seconds: u64) -> Option<Finding> {
+fn replay_delayed(pod: &PodName, seconds: u64) -> Option<Finding> {
     (seconds > 0).then(|| {
         Finding::new(
             Severity::Note,
             Code::ReplayDelayed,
             pod,
-            format!("{pod} applies transactions with a configured delay of {seconds}s"),
+            format!("applies transactions with a configured delay of {seconds}s"),
         )
         .why("the delay is intentional; the replica must catch up before it can be promoted")
     })
 }
 
-fn writable_replica(pod: &str) -> Finding {
-    Finding::new(
-        Severity::Warning,
-        Code::ReplicaWritable,
-        pod,
-        format!("{pod} is a writable replica: read_only is off"),
-    )
-    .why("clients that write to it make its data differ from the primary's")
+fn writable_replica(pod: &PodName) -> Finding {
+    Finding::new(Severity::Warning, Code::ReplicaWritable, pod, "is a writable replica")
+        .evidence("read_only is off")
+        .why("clients that write to it make its data differ from the primary's")
 }
 
 /// Semi-synchronous replication that fell back to asynchronous. Replicas are skipped: they may have it enabled for a later
 /// promotion, and have no replicas of their own.
-fn semi_sync_off(pod: &str, server: &Server) -> Option<Finding> {
+fn semi_sync_off(pod: &PodName, server: &Server) -> Option<Finding> {
     let fell_back = !semi_sync::is_source_active(server)?;
     (semi_sync::is_on(semi_sync::source_flag(server)) && fell_back).then(|| {
         Finding::new(
             Severity::Warning,
             Code::SemiSyncOff,
             pod,
-            format!("{pod} fell back from semi-synchronous to asynchronous replication"),
+            "fell back from semi-synchronous to asynchronous replication",
         )
         .why("commits are acknowledged before any replica has them, and are lost if this server fails")
     })

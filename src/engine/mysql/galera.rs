@@ -1,10 +1,14 @@
 //! Galera Cluster: every member is writable as long as it belongs to the Primary Component, which has quorum.
 
+use std::collections::BTreeMap;
+
 use super::findings;
 use super::probed_pod::{ProbedPod, responding, version};
 use super::server::Server;
 use crate::engine::answer::one_line;
-use crate::model::{Authority, Code, Finding, Known, Member, Objection, Role, Rule, Severity, Topology, Workload};
+use crate::model::{
+    Authority, Code, Finding, Known, Member, Objection, Role, Rule, Severity, Topology, Variant, Workload,
+};
 use crate::phrase::few;
 
 /// `wsrep_local_state_comment` of a member that is in sync and not a donor.
@@ -28,6 +32,7 @@ pub(super) fn topology(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> To
         sync: None,
         slots: Vec::new(),
         members_without_pod: Known::unknown("Galera reports only the number of members"),
+        member_ids: BTreeMap::new(),
         listed_hosts: Vec::new(),
         upstream: None,
         title: Some(title(probed_pods).to_owned()),
@@ -114,28 +119,29 @@ pub(super) fn objections(probed_pods: &[ProbedPod<'_>], target: &ProbedPod<'_>) 
 fn describe_partition(probed_pods: &[ProbedPod<'_>]) -> Option<String> {
     let sizes: Option<Vec<usize>> = probed_pods.iter().map(|probed| size(probed.server.as_ref().ok()?)).collect();
     let largest = sizes?.into_iter().max().filter(|size| (1..probed_pods.len()).contains(size))?;
-    Some(format!(": {} members run, in partitions of at most {largest}", probed_pods.len()))
+    Some(format!("{} members run, in partitions of at most {largest}", probed_pods.len()))
 }
 
 /// Returns the findings about the cluster.
 fn cluster_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
     let mut found = Vec::new();
     let serving: Vec<_> = responding(probed_pods).filter(|(_, server)| is_serving(server)).collect();
-    let finding = |severity, code, subject: String, message: String, why: &str| {
-        Finding::new(severity, code, &subject, message).why(why)
-    };
+    let subject = workload.database_subject();
     if serving.is_empty() && responding(probed_pods).next().is_some() {
         let unresponsive = probed_pods.iter().any(|probed| probed.server.is_err());
         let which = if unresponsive { " that responds" } else { "" };
-        let evidence = describe_partition(probed_pods).unwrap_or_default();
-        let message =
-            format!("no member of {}{which} is in the Primary Component{evidence}", workload.database_display());
+        let message = format!("no member of {subject}{which} is in the Primary Component");
         let why = if probed_pods.iter().any(|probed| probed.server.is_err() && probed.pod.is_ready()) {
             "ready members that do not respond may be in it: a bootstrap could then split the cluster"
         } else {
             "queries fail until a majority of members is connected or the most advanced member is bootstrapped"
         };
-        found.push(finding(Severity::Critical, Code::MemberNotServing, workload.database_display(), message, why));
+        found.push(
+            Finding::sentence(Severity::Critical, Code::MemberNotServing, &subject, message)
+                .optional_evidence(describe_partition(probed_pods))
+                .variant(Variant::NoMajority)
+                .why(why),
+        );
     }
     let names = |wanted| {
         few(&serving
@@ -149,24 +155,28 @@ fn cluster_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<F
     if let Some((smallest, largest)) =
         sizes().min().zip(sizes().max()).filter(|(one, other)| one.saturating_add(*other) <= serving.len())
     {
-        let message = format!(
-            "{} is split into several Primary Components: of sizes {smallest} ({}) and {largest}",
-            workload.database_display(),
-            names(smallest)
-        );
+        let predicate = "is split into several Primary Components";
+        let evidence = format!("of sizes {smallest} ({}) and {largest}", names(smallest));
         let why = "each accepts writes that the others do not have";
-        found.push(finding(Severity::Critical, Code::TwoPrimaries, workload.database_display(), message, why));
+        found.push(
+            Finding::new(Severity::Critical, Code::TwoPrimaries, &subject, predicate).evidence(evidence).why(why),
+        );
     }
     for (probed, server) in responding(probed_pods) {
-        let pod = format!("pod/{}", probed.name());
         let state = state(server).map_or_else(|| "in an unknown state".to_owned(), one_line);
         if !is_serving(server) && !serving.is_empty() {
-            let message = format!("{pod} does not accept queries: it is {state}, outside the Primary Component");
-            found.push(finding(Severity::Warning, Code::MemberNotServing, pod, message, "its clients get errors"));
+            let predicate = "does not accept queries";
+            let evidence = format!("it is {state}, outside the Primary Component");
+            found.push(
+                Finding::new(Severity::Warning, Code::MemberNotServing, probed.pod, predicate)
+                    .evidence(evidence)
+                    .variant(Variant::NoMajority)
+                    .why("its clients get errors"),
+            );
         } else if is_serving(server) && state != SYNCED {
-            let message = format!("{pod} is {state}");
+            let predicate = format!("is {state}");
             let why = "it is a state transfer donor or is catching up: no other member is safe to stop";
-            found.push(finding(Severity::Note, Code::MembersChanging, pod, message, why));
+            found.push(Finding::new(Severity::Note, Code::MembersChanging, probed.pod, predicate).why(why));
         }
     }
     found

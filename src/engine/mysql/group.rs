@@ -1,6 +1,6 @@
 //! MySQL Group Replication. Every member has its own view of the group.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::findings;
 use super::probed_pod::{ProbedPod, responding, version};
@@ -8,7 +8,9 @@ use super::server::{GroupRow, Server};
 use super::topology::is_caught_up;
 use crate::engine::answer::one_line;
 use crate::engine::voting_group::is_majority;
-use crate::model::{Authority, Code, Finding, Known, Lag, Member, Objection, Role, Rule, Severity, Topology, Workload};
+use crate::model::{
+    Authority, Code, Finding, Known, Lag, Member, Objection, Role, Rule, Severity, Subject, Topology, Variant, Workload,
+};
 use crate::phrase::{count, few};
 
 /// State of a member that participates in the group.
@@ -38,6 +40,7 @@ pub(super) fn topology(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> To
         sync: None,
         slots: Vec::new(),
         members_without_pod: members_without_pod(probed_pods),
+        member_ids: BTreeMap::new(),
         listed_hosts: Vec::new(),
         upstream: None,
         title: Some("MySQL, Group Replication".to_owned()),
@@ -174,10 +177,11 @@ fn group_behind(probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
         responding(probed_pods).find(|(_, server)| matches!(role(server), Role::Primary | Role::Peer))?;
     responding(probed_pods).filter(|(_, server)| role(server) == Role::Detached).find_map(|(probed, server)| {
         let extra = server.difference(group)?.without_origin(server.uuid(), server.id);
-        let (pod, other) = (format!("pod/{}", writer.name()), probed.name());
-        let message =
-            format!("{pod} is the primary with older data than a member outside the group: {other} also has {extra}");
-        (!extra.is_empty()).then(|| Finding::new(Severity::Critical, Code::PrimaryBehind, &pod, message))
+        let other = probed.name();
+        let predicate = "is the primary with older data than a member outside the group";
+        let evidence = format!("{other} also has {extra}");
+        (!extra.is_empty())
+            .then(|| Finding::new(Severity::Critical, Code::PrimaryBehind, writer.pod, predicate).evidence(evidence))
     })
 }
 
@@ -191,25 +195,22 @@ fn cluster_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<F
             "RECOVERING" => (Severity::Note, Code::MembersChanging),
             _ => (Severity::Warning, Code::MemberDown),
         };
-        Finding::new(
-            severity,
-            code,
-            &format!("pod/{name}"),
-            format!("pod/{name} is {} in its group", row.state.to_lowercase()),
-        )
-        .why("it counts for the majority but does not participate")
+        Finding::new(severity, code, Subject::Pod(name.into()), format!("is {} in its group", row.state.to_lowercase()))
+            .why("it counts for the majority but does not participate")
     });
     let lost: Vec<_> = responding(probed_pods)
         .filter(|(_, server)| !server.group.is_empty() && !has_majority(server))
         .map(|(probed, server)| format!("{} {}", probed.name(), describe_minority(server)))
         .collect();
     let lost = (!lost.is_empty() && rows.is_empty()).then(|| {
-        Finding::new(
+        Finding::sentence(
             Severity::Critical,
             Code::MemberNotServing,
-            &workload.database_display(),
-            format!("the group of {} has no majority: {}", workload.database_display(), few(&lost)),
+            workload.database_subject(),
+            format!("the group of {} has no majority", workload.database_display()),
         )
+        .evidence(few(&lost))
+        .variant(Variant::NoMajority)
         .why("writes block until a majority of members is back")
     });
     lost.into_iter().chain(down).collect()

@@ -41,7 +41,7 @@ fn no_lag(why: &str) -> Lag {
 }
 
 fn codes(topology: &Topology) -> Vec<(Code, &str)> {
-    topology.findings.iter().map(|Finding { code, subject, .. }| (*code, subject.as_str())).collect()
+    topology.findings.iter().map(|Finding { code, subject, .. }| (*code, &*subject.id().leak())).collect()
 }
 
 const PRIMARY_AND_TWO: [Option<Role>; 3] = [Some(Role::Primary), Some(Role::Replica), Some(Role::Replica)];
@@ -106,7 +106,10 @@ fn an_applier_error_is_reported_with_its_text() {
     for (folder, error) in [(MY, "error 1062: Coordinator stopped"), (MARIA, "error 1950: An attempt was made")] {
         let topology = scene(folder, "conflict");
         let broken = topology.findings.iter().find(|one| one.code == Code::ReplicationBroken).unwrap();
-        assert!(broken.message.starts_with(&format!("pod/db-1 stopped applying transactions: {error}")), "{broken:?}");
+        assert!(
+            broken.message().starts_with(&format!("pod/db-1 stopped applying transactions: {error}")),
+            "{broken:?}"
+        );
         let member = &topology.members[1];
         assert!(!member.replay_paused, "{folder}: an error is not a pause");
         assert!(member.lag.as_ref().is_some_and(|lag| lag.bytes.value().is_some_and(|bytes| *bytes > 0)), "{member:?}");
@@ -120,7 +123,7 @@ fn errant_transactions_are_found_and_do_not_distort_the_lag() {
         let expected = [(Code::ErrantTransactions, "pod/db-1"), (Code::ReplicaWritable, "pod/db-1")];
         assert_eq!(codes(&topology), expected, "{folder}");
         assert!(
-            topology.findings[0].message.ends_with(&format!("that the primary does not have: {errant}")),
+            topology.findings[0].message().ends_with(&format!("that the primary does not have: {errant}")),
             "{folder}"
         );
         assert_eq!(roles(&topology), PRIMARY_AND_TWO, "{folder}: a writable replica is still a replica");
@@ -179,7 +182,7 @@ fn replicas_of_replicas_are_recognised() {
 fn a_configured_delay_is_found() {
     let topology = scene(MY, "delayed");
     assert_eq!(codes(&topology), [(Code::ReplayDelayed, "pod/db-2")]);
-    assert_eq!(topology.findings[0].message, "pod/db-2 applies transactions with a configured delay of 600s");
+    assert_eq!(topology.findings[0].message(), "pod/db-2 applies transactions with a configured delay of 600s");
     let lag = topology.members[2].lag.clone().unwrap();
     assert!(lag.bytes.value().is_some_and(|bytes| *bytes > 0), "{lag:?}");
 }
@@ -264,7 +267,7 @@ fn errant_transactions_of_a_detached_server_are_found() {
                 probe_stdout("db-1", probe::ID, &primary),
             ],
         );
-        topology.findings.iter().map(|finding| finding.message.clone()).collect::<Vec<_>>()
+        topology.findings.iter().map(Finding::message).collect::<Vec<_>>()
     };
     assert_eq!(left(":1-11"), [] as [&str; 0]);
     let found = left(":1-13");
@@ -337,7 +340,7 @@ fn galera_members_are_peers() {
     assert_eq!(codes(&lost), [(Code::MemberNotServing, "statefulset/db")]);
     // The state of members that do not respond is unknown.
     let expected = "no member of statefulset/db that responds is in the Primary Component";
-    assert_eq!(lost.findings[0].message, expected);
+    assert_eq!(lost.findings[0].message(), expected);
 }
 
 /// Returns the objections against removing db-2, and the checks that must hold afterwards.

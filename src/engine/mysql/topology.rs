@@ -1,6 +1,6 @@
 //! Asynchronous and semi-synchronous replication: roles, sources and lag.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::channel::Channel;
 use super::completeness::{missing_history, skipped};
@@ -28,6 +28,7 @@ pub(super) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
         members: members.collect(),
         slots: Vec::new(),
         members_without_pod: members_without_pod(probed_pods),
+        member_ids: BTreeMap::new(),
         listed_hosts: Vec::new(),
         cluster: upstream.as_ref().map(|host| format!("all replicate from {host}")),
         upstream,

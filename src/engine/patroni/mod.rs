@@ -23,7 +23,8 @@ use super::fingerprint::Recognition;
 use super::postgres::{self, ProbedPod, Server};
 use super::{Engine, Promoter, RemovalMethod, Resync};
 use crate::model::{
-    Code, ContainerName, Finding, Known, Member, Pod, ProbeOutput, Role, Severity, SyncState, Topology, Workload,
+    Code, ContainerName, Finding, Known, Member, Pod, ProbeOutput, Role, Severity, Subject, SyncState, Topology,
+    Workload,
 };
 use rest::{ApiState, ClusterMember, ClusterView};
 
@@ -157,10 +158,10 @@ fn findings(
 ) -> Vec<Finding> {
     let paused = api_states.iter().flatten().any(ApiState::is_paused);
     let pause = paused.then(|| {
-        Finding::new(
+        Finding::sentence(
             Severity::Warning,
             Code::FailoverPaused,
-            &workload.database_display(),
+            workload.database_subject(),
             format!("Patroni is paused on {}", workload.database_display()),
         )
         .why("no automatic failover if the primary fails, and stopped servers are not restarted")
@@ -178,10 +179,12 @@ fn no_leader(
     cluster: Option<&ClusterView>,
 ) -> Option<Finding> {
     let states = || api_states.iter().flatten();
-    let subject = workload.database_display();
+    let subject = workload.database_subject();
     let finding = |evidence: &str| {
-        let message = format!("{subject} has no Patroni leader: {evidence}");
-        Finding::new(Severity::Critical, Code::NoPrimary, &subject, message).why("every write fails")
+        let predicate = "has no Patroni leader";
+        Finding::new(Severity::Critical, Code::NoPrimary, &subject, predicate)
+            .evidence(evidence)
+            .why("every write fails")
     };
     let Some(cluster) = cluster else {
         let action = "restore their access to etcd, Consul or the API server; Patroni then elects a leader, so promote none manually";
@@ -208,10 +211,10 @@ fn scheduled_switchover(workload: &Workload, cluster: Option<&ClusterView>) -> O
     let text_or = |text: &Option<String>, missing: &str| text.as_deref().map_or_else(|| missing.to_owned(), one_line);
     let (from, to) = (text_or(&plan.from, "the leader"), text_or(&plan.to, "any member"));
     let at = text_or(&plan.at, "an unknown time");
-    Some(Finding::new(
+    Some(Finding::sentence(
         Severity::Note,
         Code::SwitchoverScheduled,
-        &workload.database_display(),
+        workload.database_subject(),
         format!("Patroni switchover of {} from {from} to {to} is scheduled for {at}", workload.database_display()),
     ))
 }
@@ -220,13 +223,13 @@ fn scheduled_switchover(workload: &Workload, cluster: Option<&ClusterView>) -> O
 fn unlisted_member(probed: &ProbedPod<'_>, api_state: &ApiState, cluster: &ClusterView) -> Option<Finding> {
     let listed = cluster.members.iter().any(|listed| is_listed_as(probed, listed));
     let name = api_state.name().filter(|_| !listed)?;
-    let pod = format!("pod/{}", probed.pod.meta.name);
+    let pod = Subject::from(probed.pod);
     Some(
         Finding::new(
             Severity::Warning,
             Code::PodWithoutMember,
             &pod,
-            format!("{pod} runs, but Patroni does not list its member {}", one_line(name)),
+            format!("runs, but Patroni does not list its member {}", one_line(name)),
         )
         .why("Patroni does not consider it for a failover"),
     )
@@ -234,9 +237,10 @@ fn unlisted_member(probed: &ProbedPod<'_>, api_state: &ApiState, cluster: &Clust
 
 /// A server that responds while its Patroni does not.
 fn unresponsive_api(probed: &ProbedPod<'_>, why: &str) -> Option<Finding> {
-    let pod = format!("pod/{}", probed.pod.meta.name);
+    let pod = Subject::from(probed.pod);
     probed.server.is_ok().then(|| {
-        Finding::new(Severity::Warning, Code::ProbeFailed, &pod, format!("Patroni on {pod} does not respond: {why}"))
+        Finding::sentence(Severity::Warning, Code::ProbeFailed, &pod, format!("Patroni on {pod} does not respond"))
+            .evidence(why)
             .why("PostgreSQL responds, but it is unknown whether Patroni manages it")
     })
 }

@@ -45,7 +45,7 @@ fn roles(topology: &Topology) -> Vec<Option<Role>> {
 }
 
 fn findings(topology: &Topology) -> Vec<(Severity, Code, &str)> {
-    topology.findings.iter().map(|finding| (finding.severity, finding.code, finding.message.as_str())).collect()
+    topology.findings.iter().map(|finding| (finding.severity, finding.code, &*finding.message().leak())).collect()
 }
 
 #[test]

@@ -3,7 +3,9 @@
 use super::server::{Lsn, Server};
 use super::topology::ProbedPod;
 use crate::engine::answer::one_line;
-use crate::model::{Code, Finding, Known, Member, Pod, PodName, Severity, Topology, Workload};
+use crate::model::{
+    Code, Command, Finding, Known, Member, Pod, PodName, Remedy, Request, Severity, Subject, Topology, Workload,
+};
 use crate::phrase;
 
 /// A prepared transaction at least this old counts as orphaned: a running transaction manager finishes within seconds.
@@ -14,11 +16,10 @@ const FAILOVER_LOSS_BYTES: u64 = 1 << 30;
 
 /// Lists the findings of one server.
 pub(super) fn server_findings(pod: &Pod, server: &Server) -> Vec<Finding> {
-    let subject = format!("pod/{}", pod.meta.name);
     if server.in_recovery {
-        replay_delayed(&subject, server).into_iter().collect()
+        replay_delayed(pod, server).into_iter().collect()
     } else {
-        archiving_fails(&subject, server).into_iter().chain(orphaned_prepared_transactions(&subject, server)).collect()
+        archiving_fails(pod, server).into_iter().chain(orphaned_prepared_transactions(pod, server)).collect()
     }
 }
 
@@ -36,20 +37,18 @@ pub(super) fn missing_slots(workload: &Workload, probed_pods: &[ProbedPod<'_>]) 
         let is_missing = !is_streaming
             && server.system_identifier == upstream.system_identifier
             && upstream.slots.iter().all(|one| one.slot_name != slot);
-        let repair = || {
-            phrase::kubectl(
-                "stateful promote {} --to {} -n {}",
-                &[&workload.meta.name, primary, &workload.meta.namespace],
-            )
-        };
-        let message =
-            format!("pod/{name} needs replication slot {}, which does not exist on {primary}", one_line(slot));
+        let repair = Request::Promote { database: workload.name(), to: Some(primary.as_str().into()) };
+        let predicate = format!("needs replication slot {}, which does not exist on {primary}", one_line(slot));
         let why = "it cannot stream without the slot, and must be re-cloned once the primary has removed the WAL that it needs";
-        let mut finding = Finding::new(Severity::Warning, Code::SlotMissing, &format!("pod/{name}"), message).why(why);
+        let mut finding =
+            Finding::new(Severity::Warning, Code::SlotMissing, Subject::Pod(name.as_str().into()), predicate).why(why);
         // A repair creates only slots that are named after members.
         if slot == name.replace('-', "_") {
-            finding =
-                finding.option("create the slot with a repair of replication; the primary stays the same", repair());
+            let remedy = Remedy::new(
+                "create the slot with a repair of replication",
+                Command::plugin(&workload.meta.namespace, repair),
+            );
+            finding = finding.remedy(remedy.remark("the primary stays the same"));
         }
         is_missing.then_some(finding)
     };
@@ -74,11 +73,9 @@ pub(super) fn primary_behind(topology: &Topology) -> Option<Finding> {
         Some((&standby.pod, wal_ahead(topology, standby).filter(is_significant)?))
     });
     let (standby, (primary, bytes)) = ahead.max_by_key(|(_, (_, bytes))| *bytes)?;
-    let message = format!(
-        "pod/{primary} is the primary with older data than its standby: {standby} has {} more WAL",
-        phrase::bytes(bytes)
-    );
-    Some(Finding::new(Severity::Critical, Code::PrimaryBehind, &format!("pod/{primary}"), message))
+    let predicate = "is the primary with older data than its standby";
+    let evidence = format!("{standby} has {} more WAL", phrase::bytes(bytes));
+    Some(Finding::new(Severity::Critical, Code::PrimaryBehind, primary, predicate).evidence(evidence))
 }
 
 /// A member that does not respond, but still sends WAL of a timeline that `primary` has left.
@@ -88,59 +85,57 @@ pub(super) fn hidden_primary(primary: &Server, probed_pods: &[ProbedPod<'_>]) ->
         let host = server.streaming_from().filter(|_| server.system_identifier == primary.system_identifier)?;
         let (own, newest) = server.timeline().zip(primary.timeline()).filter(|(own, newest)| own < newest)?;
         let source = probed_pods.iter().find(|probed| probed.server.is_err() && probed.pod.is_host(host))?.pod.name();
-        let message = format!(
-            "pod/{source} seems to be a second primary: {} still streams timeline {own} from it, and the primary is on {newest}",
-            standby.pod.meta.name
-        );
+        let predicate = "seems to be a second primary";
+        let evidence =
+            format!("{} still streams timeline {own} from it, and the primary is on {newest}", standby.pod.meta.name);
         Some(
-            Finding::new(Severity::Critical, Code::StalePrimary, &format!("pod/{source}"), message)
+            Finding::new(Severity::Critical, Code::StalePrimary, &source, predicate)
+                .evidence(evidence)
                 .why("each accepts writes that the other does not have")
-                .option("disconnect its clients or stop it, save what was written to it, then rewind or re-clone it", None),
+                .option(
+                    "disconnect its clients or stop it, save what was written to it, then rewind or re-clone it",
+                    None,
+                ),
         )
     })
 }
 
 /// A replica with a configured replay delay.
-fn replay_delayed(subject: &str, server: &Server) -> Option<Finding> {
+fn replay_delayed(pod: &Pod, server: &Server) -> Option<Finding> {
     let delay_ms = server.settings.recovery_min_apply_delay.as_deref()?.parse().ok().filter(|delay| *delay > 0)?;
     Some(
         Finding::new(
             Severity::Note,
             Code::ReplayDelayed,
-            subject,
-            format!("{subject} replays WAL {} late (`recovery_min_apply_delay`)", phrase::delay(delay_ms)),
+            pod,
+            format!("replays WAL {} late (`recovery_min_apply_delay`)", phrase::delay(delay_ms)),
         )
         .why("the delay is configured; the replica must catch up before it can be promoted"),
     )
 }
 
 /// A primary that fails to archive its WAL.
-fn archiving_fails(subject: &str, server: &Server) -> Option<Finding> {
+fn archiving_fails(pod: &Pod, server: &Server) -> Option<Finding> {
     let archiver = server.archiver.as_ref().filter(|archiver| archiver.fails == Some(true))?;
     let file = archiver.last_failed_wal.as_deref().map(one_line).unwrap_or_default();
     let failures = archiver.failed_count.map(|count| format!(" ({count} failed attempts)")).unwrap_or_default();
     Some(
-        Finding::new(
-            Severity::Warning,
-            Code::ArchivingFails,
-            subject,
-            format!("{subject} cannot archive WAL file {file}{failures}"),
-        )
-        .why("WAL accumulates on the volume until archiving works, and a clean shutdown waits for it"),
+        Finding::new(Severity::Warning, Code::ArchivingFails, pod, format!("cannot archive WAL file {file}{failures}"))
+            .why("WAL accumulates on the volume until archiving works, and a clean shutdown waits for it"),
     )
 }
 
 /// A primary with orphaned prepared transactions.
-fn orphaned_prepared_transactions(subject: &str, server: &Server) -> Option<Finding> {
+fn orphaned_prepared_transactions(pod: &Pod, server: &Server) -> Option<Finding> {
     let prepared = server.prepared.as_ref()?;
     let oldest_ms = prepared.oldest_ms.filter(|age| *age >= ORPHANED_AFTER_MS)?;
     Some(
         Finding::new(
             Severity::Warning,
             Code::PreparedTransactions,
-            subject,
+            pod,
             format!(
-                "{subject} has {}, the oldest is {} old",
+                "has {}, the oldest is {} old",
                 phrase::count(prepared.count, "prepared transaction"),
                 phrase::duration(oldest_ms / 1000)
             ),

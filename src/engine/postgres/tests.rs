@@ -246,11 +246,11 @@ fn a_configured_replay_delay_and_failing_archiving_are_found() {
     assert_eq!(topology.members[2].lag, Some(lag(0x0433_6F48 - 0x042E_8950, 9_342)));
     let [delayed] = topology.findings.as_slice() else { panic!("{:?}", topology.findings) };
     assert_eq!(delayed.code, Code::ReplayDelayed);
-    assert_eq!(delayed.message, "pod/db-2 replays WAL 10m late (`recovery_min_apply_delay`)");
+    assert_eq!(delayed.message(), "pod/db-2 replays WAL 10m late (`recovery_min_apply_delay`)");
     let archiver = scene(&[("db-1", "archiver")]);
     let [failing] = archiver.findings.as_slice() else { panic!("{:?}", archiver.findings) };
     assert_eq!(failing.code, Code::ArchivingFails);
-    assert_eq!(failing.message, "pod/db-1 cannot archive WAL file 000000020000000000000004 (3 failed attempts)");
+    assert_eq!(failing.message(), "pod/db-1 cannot archive WAL file 000000020000000000000004 (3 failed attempts)");
 }
 
 #[test]
@@ -282,7 +282,7 @@ fn forgotten_prepared_transactions_are_found() {
     let old = recorded("postgres/15/sessions-db-0.json").replace("\"oldest_ms\": 2079", "\"oldest_ms\": 11520000");
     let topology = read(&ENGINE, &pods(), &[probe_stdout("db-0", "postgres", &old)]);
     let [finding] = topology.findings.as_slice() else { panic!("{:?}", topology.findings) };
-    assert_eq!(finding.message, "pod/db-0 has 1 prepared transaction, the oldest is 3h12m old");
+    assert_eq!(finding.message(), "pod/db-0 has 1 prepared transaction, the oldest is 3h12m old");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Combines the state of all servers: roles, upstreams, lag and slots.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::server::{Server, SlotRow, Standby};
 use super::{findings, sync};
@@ -71,6 +71,7 @@ pub(in crate::engine) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
         members: members.collect(),
         slots: responding(probed_pods).flat_map(|(pod, server)| slots(pod, server, probed_pods)).collect(),
         members_without_pod: standbys_without_pod(probed_pods, &primary),
+        member_ids: BTreeMap::new(),
         listed_hosts: Vec::new(),
         cluster: upstream.as_ref().map(|host| format!("standby of {host}")),
         upstream,

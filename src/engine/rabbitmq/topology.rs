@@ -6,9 +6,10 @@ use crate::engine::answer::one_line;
 use crate::engine::peers::{self, Peer};
 use crate::engine::unserved::data_without_writes;
 use crate::model::{
-    Code, Finding, Known, Objection, Part, PartCopy, Pod, PodName, ProbeOutput, Rule, Severity, Topology, Workload,
+    Change, Code, Command, Finding, Known, Objection, Part, PartCopy, Pod, PodName, ProbeOutput, Remedy, Rule,
+    Severity, Topology, Workload,
 };
-use crate::phrase::{count, few, kubectl};
+use crate::phrase::{count, few};
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let probed_pods = ProbedPod::all(pods, outputs);
@@ -52,10 +53,14 @@ fn alarm(workload: &Workload, cluster: &ClusterView) -> Option<Finding> {
     let alarm = cluster.alarms.first()?;
     let field = |name: &str| alarm[name].as_str().map(one_line);
     let (resource, node) = (field("resource").or_else(|| field("type")), field("node"));
-    let evidence = resource.zip(node).map(|(resource, node)| format!(": {resource} on {node}")).unwrap_or_default();
-    let subject = workload.database_display();
-    let message = format!("{subject} has {} in effect{evidence}", count(cluster.alarms.len(), "alarm"));
-    Some(Finding::new(Severity::Critical, Code::AlarmRaised, &subject, message).why("all nodes block their publishers"))
+    let evidence = resource.zip(node).map(|(resource, node)| format!("{resource} on {node}"));
+    let subject = workload.database_subject();
+    let predicate = format!("has {} in effect", count(cluster.alarms.len(), "alarm"));
+    Some(
+        Finding::new(Severity::Critical, Code::AlarmRaised, &subject, predicate)
+            .optional_evidence(evidence)
+            .why("all nodes block their publishers"),
+    )
 }
 
 /// Reports a network partition with the nodes on its smallest side.
@@ -67,10 +72,12 @@ fn network_partition(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Opti
     };
     let sides = || views.clone().filter(|cluster| !cluster.partitions.is_empty()).map(running);
     let minority: Vec<String> = sides().min_by_key(Vec::len)?;
-    let subject = workload.database_display();
+    let subject = workload.database_subject();
     let finding = |sides: String| {
-        let message = format!("{subject} has a network partition: {sides}");
-        Finding::new(Severity::Critical, Code::NetworkPartition, &subject, message).why("it does not end by itself")
+        let predicate = "has a network partition";
+        Finding::new(Severity::Critical, Code::NetworkPartition, &subject, predicate)
+            .evidence(sides)
+            .why("it does not end by itself")
     };
     if 2 * minority.len() >= probed_pods.len() || sides().any(|side| side != minority && side.len() == minority.len()) {
         let action =
@@ -78,10 +85,10 @@ fn network_partition(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Opti
         return Some(finding("no side has a majority".to_owned()).option(action, None));
     }
     let restart = minority.first().filter(|pod| probed_pods.iter().any(|probed| probed.pod.meta.name == **pod));
-    Some(finding(format!("{} cut off", few(&minority))).option(
-        "restart each node that is cut off; it rejoins, and loses the messages that only it has accepted",
-        restart.map(|pod| kubectl("delete pod {} -n {}", &[pod, &workload.meta.namespace])),
-    ))
+    let restart = restart.map(|pod| Command::change(&workload.meta.namespace, Change::DeletePod(pod.as_str().into())));
+    let remedy = Remedy::new("restart each node that is cut off", restart)
+        .remark("it rejoins, and loses the messages that only it has accepted");
+    Some(finding(format!("{} cut off", few(&minority))).remedy(remedy))
 }
 
 fn peer(own: &str, cluster: &ClusterView, queues: &Result<Vec<Queue>, String>, probed_pods: &[ProbedPod<'_>]) -> Peer {

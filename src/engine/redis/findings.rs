@@ -7,19 +7,15 @@ use super::server::Server;
 use super::topology::ProbedPod;
 use crate::engine::answer::one_line;
 use crate::engine::voting_group::is_majority;
-use crate::model::{Code, Finding, Known, Severity, Workload};
-use crate::phrase::{command, count, few, kubectl};
+use crate::model::{Call, Code, Command, Finding, Known, Severity, Workload};
+use crate::phrase::{command, count, few};
 
 fn pod_finding(severity: Severity, code: Code, probed: &ProbedPod<'_>, predicate: &str, why: &str) -> Finding {
-    let pod = format!("pod/{}", probed.name());
-    let message = format!("{pod} {predicate}");
-    Finding::new(severity, code, &pod, message).why(why)
+    Finding::new(severity, code, probed.pod, predicate).why(why)
 }
 
 fn workload_finding(severity: Severity, code: Code, workload: &Workload, predicate: &str, why: &str) -> Finding {
-    let subject = workload.database_display();
-    let message = format!("{subject} {predicate}");
-    Finding::new(severity, code, &subject, message).why(why)
+    Finding::new(severity, code, workload.database_subject(), predicate).why(why)
 }
 
 /// Returns the findings about a master and its replicas.
@@ -93,13 +89,10 @@ fn min_replicas_unmet(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding
 fn persistence_failed(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding> {
     let operation = server.failed_to_write?;
     let why = "the data on disk is outdated; by default, the server refuses writes in this state (MISCONF)";
-    Some(pod_finding(
-        Severity::Warning,
-        Code::PersistenceFails,
-        probed,
-        &format!("could not write to disk: {operation} failed"),
-        why,
-    ))
+    Some(
+        pod_finding(Severity::Warning, Code::PersistenceFails, probed, "could not write to disk", why)
+            .evidence(format!("{operation} failed")),
+    )
 }
 
 /// Sentinels that cannot run a failover, report another master, or cannot reach it.
@@ -132,10 +125,10 @@ fn sentinel_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<
             found.push(pod_finding(Severity::Warning, Code::SentinelDisconnected, probed, &predicate, why));
         }
     }
-    found.extend(blocked.map(|why| {
-        let predicate = format!("has sentinels that cannot run a failover: {why}");
+    found.extend(blocked.map(|blocked| {
+        let predicate = "has sentinels that cannot run a failover";
         let why = "if the master fails, writes stop until a replica is promoted manually";
-        workload_finding(Severity::Warning, Code::SentinelQuorum, workload, &predicate, why)
+        workload_finding(Severity::Warning, Code::SentinelQuorum, workload, predicate, why).evidence(blocked)
     }));
     found
 }
@@ -153,20 +146,21 @@ fn stale_masters(probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
     let Some(elected) = masters().find(|master| is_majority(votes(master), sentinels.len())) else { return Vec::new() };
     let finding = |stale: &ProbedPod<'_>| {
         let (name, total) = (elected.name(), sentinels.len());
-        let predicate =
-            format!("is a second master: {} of {total} sentinels report {name} as the master", votes(elected));
         if let Some((own, keys)) = fewer_keys(elected, stale) {
-            let predicate =
-                format!("is the elected master with less data than another: {own} keys, {keys} on {}", stale.name());
+            let predicate = "is the elected master with less data than another";
+            let evidence = format!("{own} keys, {keys} on {}", stale.name());
             let action = format!(
                 "unless these keys were deleted on purpose, stop the sentinels now, and make {} the only master",
                 stale.name()
             );
             let why = format!("the sentinels will make {} a replica, which deletes its data", stale.name());
-            return pod_finding(Severity::Critical, Code::PrimaryBehind, elected, &predicate, &why)
+            return pod_finding(Severity::Critical, Code::PrimaryBehind, elected, predicate, &why)
+                .evidence(evidence)
                 .option(action, None);
         }
-        pod_finding(Severity::Critical, Code::StalePrimary, stale, &predicate, "its writes are not replicated, and its clients read old data")
+        let predicate = "is a second master";
+        let evidence = format!("{} of {total} sentinels report {name} as the master", votes(elected));
+        pod_finding(Severity::Critical, Code::StalePrimary, stale, predicate, "its writes are not replicated, and its clients read old data").evidence(evidence)
             .option(format!("save the keys that you need from it, then make it a replica of {name} (`REPLICAOF`), which deletes its data"), None)
     };
     masters().filter(|master| master.name() != elected.name()).map(finding).collect()
@@ -188,10 +182,11 @@ fn failed_master_without_persistence(workload: &Workload, probed_pods: &[ProbedP
     let keys = servers.iter().filter_map(|server| server.keys.value()).max().filter(|keys| **keys > 0)?;
     (is_unmanaged && servers.len() < workload.replicas as usize && servers.iter().all(|server| is_at_risk(server)))
         .then(|| {
-            let predicate =
-                format!("loses its data when the master starts again: {} without persistence", count(keys, "key"));
+            let predicate = "loses its data when the master starts again";
+            let evidence = format!("{} without persistence", count(keys, "key"));
             let why = "the master starts empty, and its replicas then delete their data, too";
-            workload_finding(Severity::Critical, Code::PrimaryRestartsEmpty, workload, &predicate, why)
+            workload_finding(Severity::Critical, Code::PrimaryRestartsEmpty, workload, predicate, why)
+                .evidence(evidence)
         })
 }
 
@@ -203,13 +198,18 @@ fn empty_master(probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
     let unrelated = probed_pods.iter().filter(|other| other.server().is_some_and(is_unrelated));
     let ((own, keys), replica) =
         unrelated.filter_map(|other| Some((fewer_keys(probed, other)?, other.name()))).max()?;
-    let predicate = format!("is the master with less data than its replica: {own} keys, {keys} on {replica}");
+    let predicate = "is the master with less data than its replica";
+    let evidence = format!("{own} keys, {keys} on {replica}");
     let why = "replicas delete their data as soon as they connect to it";
     let action = format!(
         "unless these keys were deleted on purpose, run `REPLICAOF NO ONE` on {replica} now, move the clients to it, and make {} its replica",
         probed.name()
     );
-    Some(pod_finding(Severity::Critical, Code::PrimaryBehind, probed, &predicate, why).option(action, None))
+    Some(
+        pod_finding(Severity::Critical, Code::PrimaryBehind, probed, predicate, why)
+            .evidence(evidence)
+            .option(action, None),
+    )
 }
 
 /// Nodes that respond, while others fail to reach them at an address that their pods no longer have.
@@ -236,21 +236,19 @@ fn changed_addresses(workload: &Workload, probed_pods: &[ProbedPod<'_>], view: &
         .filter(|(probed, ..)| probed.name() != from.meta.name)
         .map(|(_, ip, _)| command("{}", &[ip]))
         .collect();
-    let meet = kubectl(
-        &format!(
-            "exec {{}} -c {{}} -n {{}} -- sh -c 'for ip in {}; do {cli} CLUSTER MEET $ip {{}}; done'",
-            others.join(" ")
+    let meet = Command::from(Call::Exec {
+        target: command("{} -c {} -n {}", &[&from.meta.name, &container, &from.meta.namespace]),
+        program: format!(
+            "sh -c 'for ip in {}; do {cli} CLUSTER MEET $ip {}; done'",
+            others.join(" "),
+            command("{}", &[&old.port])
         ),
-        &[&from.meta.name, &container, &from.meta.namespace, &old.port],
-    );
-    let predicate = format!(
-        "lists {} at an old address: {} at {}, not {ip}",
-        count(moved.len(), "node"),
-        first.name(),
-        one_line(&old.host)
-    );
+    });
+    let predicate = format!("lists {} at an old address", count(moved.len(), "node"));
+    let evidence = format!("{} at {}, not {ip}", first.name(), one_line(&old.host));
     let why = "the nodes cannot find each other, because their pods got new IP addresses";
-    let finding = workload_finding(Severity::Warning, Code::AddressesChanged, workload, &predicate, why);
+    let finding =
+        workload_finding(Severity::Warning, Code::AddressesChanged, workload, &predicate, why).evidence(evidence);
     Some(finding.option("introduce the nodes at their new addresses; add the login if there is one", meet).option(
         "afterwards, run `CLUSTER REPLICATE` with the ID of its master on each replica that stays disconnected",
         None,
@@ -299,19 +297,23 @@ fn masters_without_replica(workload: &Workload, view: &ClusterView<'_>) -> Optio
         let (noun, has) = if names.len() == 1 { ("master", "has") } else { ("masters", "have") };
         let message = format!("{noun} {} of {} {has} no replica", few(&names), workload.database_display());
         let why = "their slots are unavailable while they are down, and there is no copy of their data";
-        Finding::new(Severity::Warning, Code::SingleCopy, &workload.database_display(), message).why(why)
+        Finding::sentence(Severity::Warning, Code::SingleCopy, workload.database_subject(), message).why(why)
     })
 }
 
 /// A node outside the cluster.
 fn outside_cluster(probed: &ProbedPod<'_>, view: &ClusterView<'_>) -> Option<Finding> {
     probed.nodes().filter(|nodes| nodes.is_alone())?;
-    let (predicate, why) = if view.nodes.is_empty() {
-        ("is not in a cluster yet", "it serves no slots until `redis-cli --cluster create` has created one")
+    let (predicate, evidence, why) = if view.nodes.is_empty() {
+        ("is not in a cluster yet", None, "it serves no slots until `redis-cli --cluster create` has created one")
     } else {
-        ("is not in the cluster: it was never added, or it was removed", "it serves no slots and replicates no master")
+        (
+            "is not in the cluster",
+            Some("it was never added, or it was removed"),
+            "it serves no slots and replicates no master",
+        )
     };
-    Some(pod_finding(Severity::Warning, Code::MemberNotServing, probed, predicate, why))
+    Some(pod_finding(Severity::Warning, Code::MemberNotServing, probed, predicate, why).optional_evidence(evidence))
 }
 
 /// Slots that are being migrated, and nodes that are being added.

@@ -196,7 +196,8 @@ fn sentinels_that_cannot_run_a_failover_or_report_another_master_are_found() {
     assert_eq!(topology.cluster.as_deref(), Some("3 sentinels for mymaster, quorum 2"));
     assert_eq!(findings_of(&topology), []);
     let topology = scene("helpless", &NODE);
-    let reported: Vec<_> = topology.findings.iter().map(|finding| (finding.code, finding.subject.as_str())).collect();
+    let reported: Vec<_> =
+        topology.findings.iter().map(|finding| (finding.code, &*finding.subject.id().leak())).collect();
     assert_eq!(reported, [(Code::SentinelWrongMaster, "pod/node-2"), (Code::SentinelQuorum, "statefulset/db")]);
 }
 

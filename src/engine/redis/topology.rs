@@ -165,6 +165,7 @@ pub(super) fn base_member(
         });
         member.receiving = Some(Known::Value(is_up));
         member.source = Some(upstream.host.clone());
+        member.has_foreign_source = upstream.is_up && !upstream.is_syncing && !is_up;
         member.lag = Some(lag(probed, server, is_up, master));
     }
     member

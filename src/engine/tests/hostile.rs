@@ -10,7 +10,8 @@ use proptest::test_runner::{RngSeed, TestRunner};
 
 use super::scenes::{Scene, scenes};
 use super::*;
-use crate::analyze::report::{Report, Row, Safe};
+use crate::analyze::facts::{Row, Safe};
+use crate::analyze::report::Report;
 use crate::analyze::tests::build::{TestCluster, labels, mk_claim, mk_endpoint, mk_node, mk_pod, mk_volume, now};
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, analyze};
 use crate::model::{Allow, Overrides, Snapshot};

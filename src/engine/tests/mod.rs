@@ -73,7 +73,7 @@ pub(super) fn blockers_of(topology: &Topology, pod: &str) -> Vec<String> {
 }
 
 pub(super) fn findings_of(topology: &Topology) -> Vec<(Severity, Code, &str)> {
-    topology.findings.iter().map(|finding| (finding.severity, finding.code, finding.message.as_str())).collect()
+    topology.findings.iter().map(|finding| (finding.severity, finding.code, &*finding.message().leak())).collect()
 }
 
 /// The members without a pod, if they are known.

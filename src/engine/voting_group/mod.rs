@@ -30,25 +30,25 @@ pub(super) fn leaderless_findings(
 ) -> Vec<Finding> {
     let isolated = responders.iter().filter(|(_, has_leader)| !has_leader);
     if responders.iter().any(|(_, has_leader)| *has_leader) {
-        let state = format!("is running but not in the cluster: it has no {leader}");
-        return isolated.map(|(pod, _)| non_member_finding(&pod.name(), &state, "its data is unavailable")).collect();
+        let outside =
+            |pod: &Pod| non_member_finding(&pod.name(), "is running but not in the cluster", "its data is unavailable");
+        return isolated.map(|(pod, _)| outside(pod).evidence(format!("it has no {leader}"))).collect();
     }
-    let subject = workload.database_display();
+    let subject = workload.database_subject();
     let prefix = match responders.len() {
         0 => return Vec::new(),
         1 => format!("the only {member} of {subject} that responded has"),
         all => format!("the {all} {member}s of {subject} that responded have"),
     };
     vec![
-        Finding::new(Severity::Critical, Code::NoPrimary, &subject, format!("{prefix} no {leader}"))
+        Finding::sentence(Severity::Critical, Code::NoPrimary, &subject, format!("{prefix} no {leader}"))
             .why(format!("nothing can be written without a quorum of voting {member}s")),
     ]
 }
 
 /// A pod whose member takes no part in the cluster.
 pub(super) fn non_member_finding(pod: &PodName, state: &str, why: &str) -> Finding {
-    let subject = format!("pod/{pod}");
-    Finding::new(Severity::Warning, Code::PodWithoutMember, &subject, format!("{subject} {state}")).why(why)
+    Finding::new(Severity::Warning, Code::PodWithoutMember, pod, state).why(why)
 }
 
 /// Returns an address without its port: `10.0.0.7:8201`, `[fd00::7]:8201`.
@@ -231,14 +231,10 @@ impl<'a> VotingGroup<'a> {
         let running = self.reports.iter().filter(|report| runs(report.pod)).count();
         let total = self.reports.len().max(workload.replicas as usize);
         (running > 0 && !is_majority(running, total)).then(|| {
-            let subject = workload.database_display();
-            Finding::new(
-                Severity::Critical,
-                Code::NoPrimary,
-                &subject,
-                format!("{subject} has no quorum: only {running} of {total} members run"),
-            )
-            .why("nothing can be written; the running members may have the last copy of the data")
+            let subject = workload.database_subject();
+            Finding::new(Severity::Critical, Code::NoPrimary, &subject, "has no quorum")
+                .evidence(format!("only {running} of {total} members run"))
+                .why("nothing can be written; the running members may have the last copy of the data")
         })
     }
 
@@ -251,9 +247,10 @@ impl<'a> VotingGroup<'a> {
         let mut hosts = self.listed().iter().flat_map(|member| &member.hosts).filter(|host| host.contains(['.', ':']));
         let first = hosts.next().filter(|first| is_outdated(first) && hosts.all(is_outdated))?;
         self.reports.iter().all(|report| report.role == Ok(RaftRole::NoLeader)).then(|| {
-            let subject = workload.database_display();
-            let message = format!("{subject} lists its members with IP addresses that no pod has: {first}");
-            Finding::new(Severity::Critical, Code::AddressesChanged, &subject, message)
+            let subject = workload.database_subject();
+            let predicate = "lists its members with IP addresses that no pod has";
+            Finding::new(Severity::Critical, Code::AddressesChanged, &subject, predicate)
+                .evidence(first)
                 .why("the members cannot reach each other")
                 .option(
                     "take a snapshot of the volumes, then recover the member list with the DNS names of the pods",
@@ -336,15 +333,11 @@ impl<'a> VotingGroup<'a> {
             members.into_iter().filter(|member| self.report_of(member).is_none()).map(|member| member.name).collect()
         };
         let unlisted = self.reports.iter().filter(|one| one.role != Ok(RaftRole::NoLeader) && self.is_unlisted(one));
-        let split = |leaders| {
-            let subject = workload.database_display();
-            Finding::new(
-                Severity::Critical,
-                Code::TwoPrimaries,
-                &subject,
-                format!("{subject} is split into several clusters: {leaders}"),
-            )
-            .why("each accepts writes that the others do not have")
+        let split = |leaders: String| {
+            let subject = workload.database_subject();
+            Finding::new(Severity::Critical, Code::TwoPrimaries, &subject, "is split into several clusters")
+                .evidence(leaders)
+                .why("each accepts writes that the others do not have")
         };
         let member = |report| Member {
             is_removed: self.membership(report).map(|membership| matches!(membership, Membership::Removed)),
@@ -355,6 +348,13 @@ impl<'a> VotingGroup<'a> {
             members: self.reports.iter().map(member).collect(),
             cluster: self.summary(),
             members_without_pod: self.members.clone().map(without_pod),
+            member_ids: self
+                .members
+                .value()
+                .into_iter()
+                .flatten()
+                .map(|one| (one.name.clone(), one.id.clone()))
+                .collect(),
             parts: vec![self.voters()],
             objections: self.objections(),
             findings: leaderless_findings(workload, "member", "leader", &responders)

@@ -272,7 +272,7 @@ fn notes(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Rel
     let reattached = reattach_notes(situation, member);
     let target = &relocation.target.node.name;
     let neighbours = situation
-        .report
+        .database
         .rows
         .iter()
         .filter(|row| !member.stays && row.node.as_ref().is_some_and(|node| node.0 == *target));

@@ -3,8 +3,7 @@
 use jiff::Timestamp;
 
 use super::MemberVolumes;
-use crate::analyze::pinned_node;
-use crate::analyze::report::PodState;
+use crate::analyze::facts::PodState;
 use crate::model::{
     Claim, Code, Node, NodeName, Objection, ObjectionKind, Overrides, PodName, Resource, RetainedData, Rule, Verdict,
     Volume,
@@ -48,7 +47,7 @@ pub fn finish(
         objections.push(nothing_to_clean_up(situation, member));
     }
     objections.extend(tainted.iter().filter_map(|node| check_node_stable(situation, &node.meta.uid)));
-    let row = situation.report.rows.iter().find(|row| row.pod == *member);
+    let row = situation.database.rows.iter().find(|row| row.pod == *member);
     // A member that was removed has no row.
     if row.is_some_and(|row| row.state != PodState::Ready) {
         let rule = "the member must be ready with its new volumes";
@@ -90,10 +89,10 @@ pub fn finish(
 }
 
 fn check_last_copy(situation: &Situation<'_>) -> Option<Objection> {
-    let mut findings = situation.report.findings.iter();
+    let mut findings = situation.database.findings.iter();
     let finding = findings.find(|one| matches!(one.code, Code::VolumeLastCopy | Code::PrimaryRestartsEmpty))?;
     let rule = "the running members must have all data";
-    Some(Rule::Diverged.permanent(finding.message.as_str()).limit(rule))
+    Some(Rule::Diverged.permanent(finding.message()).limit(rule))
 }
 
 fn check_redundant(situation: &Situation<'_>, member: &PodName, volume: &Volume) -> Option<Objection> {
@@ -109,7 +108,7 @@ fn check_redundant(situation: &Situation<'_>, member: &PodName, volume: &Volume)
 /// What is on a volume, and how old it is.
 fn contents_note(situation: &Situation<'_>, member: &PodName, volume: &Volume) -> String {
     let (name, size) = (&volume.meta.name, volume.capacity_bytes.map(bytes).unwrap_or_default());
-    let place = pinned_node(situation.snapshot, volume).map(|node| format!(" on {node}")).unwrap_or_default();
+    let place = situation.pinned_node(volume).map(|node| format!(" on {node}")).unwrap_or_default();
     let age = volume.phase_since.map_or_else(
         || "it is unknown since when it is unused".to_owned(),
         |since| {
@@ -151,7 +150,7 @@ fn delete_volume_step(situation: &Situation<'_>, member: &PodName, volume: &Volu
 /// The node to which a volume is pinned, if it no longer exists.
 fn deleted_node(situation: &Situation<'_>, volume: &Volume) -> Option<String> {
     let snapshot = situation.snapshot;
-    let node = pinned_node(snapshot, volume).filter(|_| snapshot.gap(Resource::Nodes).is_none())?;
+    let node = situation.pinned_node(volume).filter(|_| snapshot.gap(Resource::Nodes).is_none())?;
     snapshot.nodes.iter().all(|one| one.meta.name != node).then_some(node)
 }
 

@@ -1,7 +1,7 @@
 //! The engine's steps before and after the downtime of a member.
 
 use super::MemberVolumes;
-use crate::analyze::report::PodState;
+use crate::analyze::facts::PodState;
 use crate::engine::Maintenance;
 use crate::model::{Objection, Verdict};
 use crate::plan::{Check, RestartCheck, Step, Undo};

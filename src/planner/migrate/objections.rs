@@ -1,7 +1,7 @@
 //! Reasons not to migrate a member: its StatefulSet, other controllers, its volumes, its role.
 
 use super::{Destination, MemberVolumes, claims, fit, rebuild, recovery, target, unreachable};
-use crate::analyze::report::PodState;
+use crate::analyze::facts::PodState;
 use crate::model::{Code, EphemeralKind, NodeName, Objection, Overrides, Pdb, PodName, Rule, UpdateStrategy};
 use crate::phrase::kubectl;
 use crate::plan::{Goal, Plan, Stage};
@@ -70,8 +70,8 @@ pub(super) fn objections(
 
 fn check_primary_has_data(situation: &Situation<'_>) -> Option<Objection> {
     situation.topology.primaries().next()?;
-    let finding = situation.report.findings.iter().find(|one| one.code == Code::PrimaryRestartsEmpty)?;
-    let objection = Rule::Diverged.permanent(&finding.message).limit(&finding.why);
+    let finding = situation.database.findings.iter().find(|one| one.code == Code::PrimaryRestartsEmpty)?;
+    let objection = Rule::Diverged.permanent(finding.message()).limit(&finding.why);
     Some(objection.hint("back up the volumes of the members that are down"))
 }
 
@@ -111,7 +111,7 @@ pub(in crate::planner) fn recheck(
 }
 
 fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
-    let owner = situation.report.head.owner.as_ref().filter(|owner| owner.reverts && !owner.is_gitops)?;
+    let owner = situation.database.head.owner.as_ref().filter(|owner| owner.reverts && !owner.is_gitops)?;
     Some(
         Rule::Operator
             .permanent(format!("managed by {} ({})", owner.title, owner.by))
@@ -125,7 +125,7 @@ fn check_update_strategy(situation: &Situation<'_>) -> Option<Objection> {
         UpdateStrategy::OnDelete => "OnDelete",
         UpdateStrategy::Other(name) => name.as_str(),
     };
-    let revision_unknown = situation.report.head.update_revision.is_empty();
+    let revision_unknown = situation.database.head.update_revision.is_empty();
     let rule = if revision_unknown {
         "its current revision must be known"
     } else {

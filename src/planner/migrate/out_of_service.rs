@@ -3,7 +3,7 @@
 
 use super::reattach::wait_reattached_step;
 use super::{MemberVolumes, Migrate, MoveSteps, all_healthy, fit, reattach_notes, restart_notes, unreachable};
-use crate::analyze::report::PodState;
+use crate::analyze::facts::PodState;
 use crate::model::{Node, NodeName, PodName, StrandedPod};
 use crate::phrase::{agree, kubectl, list};
 use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Step, Timeout, Undo, When};
@@ -151,6 +151,6 @@ pub(super) fn current_primary<'s>(situation: &'s Situation<'_>, member: &MemberV
 
 /// The other members that are not ready.
 fn other_unready_members(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<String> {
-    let others = situation.report.rows.iter().filter(|row| row.wanted && row.pod != member.row.pod);
+    let others = situation.database.rows.iter().filter(|row| row.wanted && row.pod != member.row.pod);
     others.filter(|row| row.state != PodState::Ready).map(|row| row.pod.to_string()).collect()
 }

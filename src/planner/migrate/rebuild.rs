@@ -3,10 +3,12 @@
 use super::copy::{API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, stage_step, undo_by};
 use super::out_of_service::{add_taint_step, current_primary, taint_notes};
 use super::{MemberVolumes, Migrate, MoveSteps, evict, restart_notes, stays_cordoned_note};
+use crate::analyze::facts::PodState;
 use crate::analyze::find_diverged;
-use crate::analyze::report::PodState;
 use crate::engine::{Rebuild, RebuildRequest, Rejoin};
-use crate::model::{Claim, Code, Known, Needs, Node, Objection, ObjectionKind, PodName, Role, Rule, Severity, Verdict};
+use crate::model::{
+    Claim, Code, Finding, Known, Needs, Node, Objection, ObjectionKind, PodName, Role, Rule, Severity, Verdict,
+};
 use crate::phrase::{kubectl, list};
 use crate::plan::{Check, Effect, HelperPod, Relocation, RestartCheck, Stage, Step, Timeout, Undo, WritePause};
 use crate::planner::objections::node_off_confirmation;
@@ -21,7 +23,7 @@ const HAS_COPY: &str = "another member must have a complete copy of the data";
 
 fn engine_part(situation: &Situation<'_>, name: &PodName) -> Rebuild {
     let servers: Vec<_> =
-        situation.report.rows.iter().filter_map(|row| member_server(situation, &row.pod).ok()).collect();
+        situation.database.rows.iter().filter_map(|row| member_server(situation, &row.pod).ok()).collect();
     let request = RebuildRequest { workload: situation.workload, name, servers: &servers };
     situation.with_answers(|answers| situation.engine.rebuild(answers, &request))
 }
@@ -45,12 +47,12 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
             .limit(HAS_COPY)
             .hint(format!("`{}` shows how to keep its data", situation.command("status", "")))
     }));
-    let misrouted = situation.report.findings.iter().find(|one| one.code == Code::WritesToReplica);
+    let misrouted = situation.database.findings.iter().find(|one| one.code == Code::WritesToReplica);
     let routed = match clients::no_writes_routed(situation, name) {
         Verdict::Fails(Objection { measured: why, .. }) => Some(why),
         Verdict::Holds => None,
     };
-    let writes = misrouted.map(|one| one.message.clone()).or(routed.filter(|_| situation.topology.has_manual_roles()));
+    let writes = misrouted.map(Finding::message).or(routed.filter(|_| situation.topology.has_manual_roles()));
     objections
         .extend(writes.map(|why| Rule::Clients.permanent(why).limit("clients must not write to an empty member")));
     objections
@@ -64,8 +66,8 @@ pub(in crate::planner) fn check_other_copies(situation: &Situation<'_>, name: &P
         let followers =
             topology.member(name).and_then(|member| member.followers.as_ref()).filter(|all| !all.is_empty());
         let doubts = [Code::TwoPrimaries, Code::StalePrimary, Code::PrimaryBehind];
-        let why = match (situation.report.findings.iter().find(|one| doubts.contains(&one.code)), followers) {
-            (Some(doubt), _) => doubt.message.clone(),
+        let why = match (situation.database.findings.iter().find(|one| doubts.contains(&one.code)), followers) {
+            (Some(doubt), _) => doubt.message(),
             _ if situation.is_primary(name) => format!("{name} is the primary"),
             _ if topology.primaries().count() != 1 => "no other member is known to be the only primary".to_owned(),
             (None, followers) => format!("{} replicate from {name}", list(followers?)),
@@ -77,8 +79,10 @@ pub(in crate::planner) fn check_other_copies(situation: &Situation<'_>, name: &P
     }
     let unknown =
         topology.objections.iter().find(|one| !one.is_about(name) && one.is_unknown()).map(|one| one.measured.as_str());
-    let critical = topology.findings.iter().find(|one| one.severity == Severity::Critical).map(|one| &*one.message);
-    if let Some(why) = critical.or(unknown).or((topology.members.len() < 2).then_some("there is no other member")) {
+    let critical = topology.findings.iter().find(|one| one.severity == Severity::Critical).map(Finding::message);
+    if let Some(why) =
+        critical.as_deref().or(unknown).or((topology.members.len() < 2).then_some("there is no other member"))
+    {
         return refuse(ObjectionKind::Unknown, why.to_owned());
     }
     let lost =
@@ -104,7 +108,7 @@ pub(super) fn source_claims<'s>(situation: &'s Situation<'_>, name: &'s PodName)
 /// Refuses if the member is known to have data that the others lack, or has been there before them.
 fn check_own_data(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Objection> {
     let (name, topology) = (&member.row.pod, &situation.topology);
-    let errant = topology.finding_about(name, Code::ErrantTransactions).map(|one| one.message.clone());
+    let errant = topology.finding_about(name, Code::ErrantTransactions).map(Finding::message);
     let diverged = find_diverged(topology).into_iter().find(|(member, _)| member.pod == *name);
     let is_replicating = topology.member(name).is_some_and(|one| one.receiving == Some(Known::Value(true)));
     let older = member.volumes.iter().find(|one| !is_replicating && one.claim.predates(source_claims(situation, name)));

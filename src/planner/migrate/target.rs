@@ -43,7 +43,7 @@ pub(super) fn choose<'a>(
 }
 
 pub(super) fn members_on(situation: &Situation<'_>, node: &Node) -> usize {
-    situation.report.rows.iter().filter(|row| row.node == Some(node.name())).count()
+    situation.database.rows.iter().filter(|row| row.node == Some(node.name())).count()
 }
 
 /// Reasons not to copy volumes to a node.

@@ -1,8 +1,7 @@
 //! A member with its PVCs, its PVs and its node.
 
 use super::{Migrate, Strategy, fit, target};
-use crate::analyze::pinned_node;
-use crate::analyze::report::Row;
+use crate::analyze::facts::Row;
 use crate::model::{Attachment, Claim, Gap, Node, NodeName, Objection, PodName, Resource, Rule, Snapshot, Volume};
 use crate::plan::{Check, ObjectRef, Relocation};
 use crate::planner::Situation;
@@ -103,7 +102,7 @@ impl<'a> MemberVolumes<'a> {
     fn on_node(situation: &'a Situation<'a>, member: &PodName, node: Option<&NodeName>) -> Result<Self, Objection> {
         let snapshot = situation.snapshot;
         require_resources(snapshot, &REQUIRED_RESOURCES)?;
-        let row = situation.report.rows.iter().find(|row| row.pod == *member && row.wanted);
+        let row = situation.database.rows.iter().find(|row| row.pod == *member && row.wanted);
         let pod = situation.pod(member);
         let current_node = node.and_then(|node| snapshot.nodes.iter().find(|one| one.meta.name == node.0));
         let (Some(row), Some(pod), Some(node)) = (row, pod, current_node) else {
@@ -127,7 +126,7 @@ impl<'a> MemberVolumes<'a> {
                 let measured = format!("pvc/{name} is not bound to a PV that refers to it");
                 return Err(Rule::Claim.permanent(measured).limit("PVC and PV must refer to each other"));
             };
-            let pinned_to = pinned_node(snapshot, volume);
+            let pinned_to = situation.pinned_node(volume);
             let (is_replaced, class) = (pinned_to.is_some(), claim.class.clone());
             volumes.push(MemberVolume { template: &template.name, claim, volume, pinned_to, is_replaced, class });
         }

@@ -156,7 +156,7 @@ fn routes_writes_to_member(situation: &Situation<'_>, service: &Service) -> bool
 /// The reasons why clients would not follow if another member replaced `primary`. The route is found by the pods that Services select.
 pub(in crate::planner) fn check_route(situation: &Situation<'_>, primary: &Pod) -> Vec<Objection> {
     let (set, name) = (situation.set_of(&primary.meta.name), &primary.meta.name);
-    let others = situation.report.rows.iter().filter(|row| row.wanted && row.pod.0 != *name);
+    let others = situation.database.rows.iter().filter(|row| row.wanted && row.pod.0 != *name);
     let others: Vec<Pod> = others.map(|row| pod_or_template(situation, &row.pod)).collect();
     let services = || situation.snapshot.services.iter().filter(|one| one.meta.namespace == set.meta.namespace);
     let by_name = || {
@@ -219,7 +219,7 @@ fn select_by_name_hint(service: &Service, pod: &str) -> String {
 
 fn new_service_hint(situation: &Situation<'_>, primary: &Pod) -> String {
     let (name, namespace) = (format!("{}-rw", situation.workload.database_name()), situation.namespace());
-    let pods = situation.report.rows.iter().filter_map(|row| situation.pod(&row.pod));
+    let pods = situation.database.rows.iter().filter_map(|row| situation.pod(&row.pod));
     let declared = pods.filter_map(|pod| Some((pod, situation.container(pod)?))).find_map(|(pod, server)| {
         pod.containers.iter().find(|container| container.name == server)?.ports.first().copied()
     });
@@ -254,7 +254,7 @@ pub(in crate::planner) fn repair_routing(
     if situation.snapshot.gap(Resource::Services).is_some() {
         return plan_routing(situation, None, primary);
     }
-    let others = situation.report.rows.iter().filter(|row| row.pod != primary.name());
+    let others = situation.database.rows.iter().filter(|row| row.pod != primary.name());
     for from in others.filter_map(|row| situation.pod(&row.pod)) {
         let is_misrouted = |service: &&Service| {
             service.meta.namespace == from.meta.namespace
@@ -426,7 +426,7 @@ pub(in crate::planner) fn service_selects(
 
 /// A note on the client sessions that end.
 pub(in crate::planner) fn sessions_note(situation: &Situation<'_>, from: &PodName) -> Option<String> {
-    let row = situation.report.rows.iter().find(|row| row.pod == *from)?;
+    let row = situation.database.rows.iter().find(|row| row.pod == *from)?;
     let sessions = row.sessions.value().filter(|sessions| sessions.total() > 0)?;
     let idle = match sessions.idle_in_transaction {
         0 => String::new(),

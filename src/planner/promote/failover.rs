@@ -2,7 +2,7 @@
 
 use super::clients::{no_writes_routed, pod_or_template};
 use super::{AcceptedLoss, PlanParts, Promote, member_server, plan_parts, request_of};
-use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, pinned_node, selects_labels};
+use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, selects_labels};
 use crate::engine::{DataLoss, FailedPrimary, OldPrimary, Rejoin};
 use crate::model::{
     Claim, ContainerName, Known, Objection, Pod, PodManagement, PodName, Resource, Rule, Service, Verdict, Volume,
@@ -384,7 +384,7 @@ pub(in crate::planner) fn find_failed_primary(
 
 /// The members in range whose role is unknown.
 fn unresponsive(situation: &Situation<'_>) -> Vec<PodName> {
-    let rows = situation.report.rows.iter().filter(|row| row.wanted && row.role.value().is_none());
+    let rows = situation.database.rows.iter().filter(|row| row.wanted && row.role.value().is_none());
     rows.map(|row| row.pod.clone()).collect()
 }
 
@@ -436,7 +436,7 @@ pub(in crate::planner) fn check_sources(situation: &Situation<'_>, failed: &PodN
     let namespace = &situation.workload.meta.namespace;
     let is_known = |host: &str| {
         let ip = |member| situation.pod(member).and_then(|pod| pod.ip.as_deref());
-        let mut members = situation.report.rows.iter().filter(|row| row.wanted);
+        let mut members = situation.database.rows.iter().filter(|row| row.wanted);
         let mut services = situation.snapshot.services.iter().filter(|service| service.meta.namespace == *namespace);
         members.any(|row| is_at(namespace, row.pod.as_str(), ip(&row.pod), host))
             || services.any(|service| service.is_host(host) && selects_only_members(situation, service))
@@ -471,7 +471,7 @@ pub(in crate::planner) fn check_scaled_away(situation: &Situation<'_>, request: 
 /// Whether a Service selects a member, even one without a pod, and no other pod.
 fn selects_only_members(situation: &Situation<'_>, service: &Service) -> bool {
     let selects = |pod: &Pod| pod.meta.namespace == service.meta.namespace && selects_labels(service, &pod.meta.labels);
-    let members = || situation.report.rows.iter().filter(|row| row.wanted).map(|row| &row.pod);
+    let members = || situation.database.rows.iter().filter(|row| row.wanted).map(|row| &row.pod);
     let mut selected = situation.snapshot.pods.iter().filter(|pod| selects(pod));
     !service.selector.is_empty()
         && members().any(|member| selects(&pod_or_template(situation, member)))
@@ -513,7 +513,7 @@ fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<Fa
     let claims: Vec<&Claim> = set.claim_templates.iter().filter_map(|template| claim(&template.name)).collect();
     let node_of = |claim: &&Claim| {
         let volume = snapshot.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)?;
-        pinned_node(snapshot, volume)
+        situation.pinned_node(volume)
     };
     let mut nodes: Vec<Option<String>> = claims.iter().map(node_of).collect();
     if situation.topology.has_failover_manager() {
@@ -545,7 +545,7 @@ fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<Fa
     let running = server.filter(|server| situation.pod(name).is_some_and(|pod| pod.runs(&server.container)));
     let container = match &running {
         Some(server) => Some(server.container.clone()),
-        None => situation.report.rows.iter().find_map(|row| database_container(situation, &row.pod)),
+        None => situation.database.rows.iter().find_map(|row| database_container(situation, &row.pod)),
     };
     Ok(FailedPrimary {
         pod: name.clone(),

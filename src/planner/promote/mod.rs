@@ -11,7 +11,7 @@ use jiff::Timestamp;
 pub use self::repair::repair;
 pub(super) use self::role_reset::{declare_hint, start_script};
 use super::{Refusal, Situation};
-use crate::analyze::report::{PodState, Rollout, Row};
+use crate::analyze::facts::{PodState, Rollout, Row};
 use crate::engine::{FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, Redirect, SwitchoverPath};
 use crate::model::{
     Code, Known, Objection, ObjectionKind, Overrides, Pod, PodName, Probe, Resource, Role, Rule, Severity, SyncState,
@@ -98,7 +98,7 @@ pub fn candidates(situation: &Situation<'_>, request: &Promote) -> Result<Vec<Ca
     if !objections.is_empty() {
         return Err(refusal(situation, None, request, objections));
     }
-    let rows = situation.report.rows.iter().filter(|row| row.role == Known::Value(Role::Replica));
+    let rows = situation.database.rows.iter().filter(|row| row.role == Known::Value(Role::Replica));
     let mut found: Vec<Candidate> = rows
         .map(|row| {
             let objections = match plan_parts(situation, &row.pod, request) {
@@ -126,7 +126,8 @@ pub fn promote(
     let of_database = request.overrides.accept(workload_objections(situation, request));
     let mut accepted = of_database.map_err(|objections| refusal(situation, None, request, objections))?;
     let refuse = |objections| refusal(situation, Some(to), request, objections);
-    let Some(row) = situation.report.rows.iter().find(|row| row.pod == *to && row.role == Known::Value(Role::Replica))
+    let Some(row) =
+        situation.database.rows.iter().find(|row| row.pod == *to && row.role == Known::Value(Role::Replica))
     else {
         return Err(refuse(vec![not_a_replica(situation, to)]));
     };
@@ -243,11 +244,15 @@ fn promotion_request<'a>(
     if request.failover.is_some() {
         unreachable = failover::unreachable_replicas(situation, &from);
         let is_allowed = situation.topology.has_manual_roles() && request.overrides.allows(Rule::Diverged);
-        let diverged =
-            situation.report.rows.iter().map(|row| &row.pod).filter(|pod| *pod != to && situation.is_left_behind(pod));
+        let diverged = situation
+            .database
+            .rows
+            .iter()
+            .map(|row| &row.pod)
+            .filter(|pod| *pod != to && situation.is_left_behind(pod));
         unreachable.extend(diverged.filter(|_| is_allowed).cloned());
     }
-    let others = situation.report.rows.iter().filter(|row| row.pod != *to && row.pod != from && row.wanted);
+    let others = situation.database.rows.iter().filter(|row| row.pod != *to && row.pod != from && row.wanted);
     let others = others.filter(|row| !unreachable.contains(&row.pod));
     let siblings = others.map(|row| member_server(situation, &row.pod)).collect::<Result<_, _>>()?;
     let restart_backoff = match (&old_primary, situation.pod(&from)) {
@@ -323,7 +328,7 @@ fn no_primary_hint(situation: &Situation<'_>) -> String {
 
 /// Finds the container and host name of a member.
 pub(super) fn member_server(situation: &Situation<'_>, name: &PodName) -> Result<MemberServer, Objection> {
-    let row = situation.report.rows.iter().find(|row| row.pod == *name);
+    let row = situation.database.rows.iter().find(|row| row.pod == *name);
     let pod: Option<&Pod> = situation.pod(name);
     let missing = || Rule::NotReady.transient(format!("{name} has no running pod")).limit("all members must respond");
     let pod = pod.ok_or_else(missing)?;
@@ -400,7 +405,7 @@ fn check_queried(situation: &Situation<'_>) -> Option<Objection> {
 
 /// Why the installation allows no other primary than this one, whatever the state of its members is.
 pub(super) fn why_primary_stays(situation: &Situation<'_>, primary: &PodName, overrides: &Overrides) -> Option<String> {
-    let has_others = situation.report.rows.iter().any(|row| row.wanted && row.pod != *primary);
+    let has_others = situation.database.rows.iter().any(|row| row.wanted && row.pod != *primary);
     // Another manager may promote a member while the primary is down.
     if !situation.topology.has_manual_roles() || !has_others || situation.other_manager().is_some() {
         return None;
@@ -414,7 +419,7 @@ pub(super) fn why_primary_stays(situation: &Situation<'_>, primary: &PodName, ov
 
 /// A member with an unknown role may accept writes.
 fn check_roles_known(situation: &Situation<'_>, except: &[PodName]) -> Vec<Objection> {
-    let unknown = situation.report.rows.iter().filter(|row| row.wanted && row.role.value().is_none());
+    let unknown = situation.database.rows.iter().filter(|row| row.wanted && row.role.value().is_none());
     let unknown = unknown.filter(|row| !except.contains(&row.pod));
     unknown
         .map(|row| {
@@ -426,7 +431,7 @@ fn check_roles_known(situation: &Situation<'_>, except: &[PodName]) -> Vec<Objec
 }
 
 fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
-    let owner = situation.report.head.owner.as_ref()?;
+    let owner = situation.database.head.owner.as_ref()?;
     // Patroni itself decides who is the primary, also if an operator created the StatefulSet.
     let switch = owner.switch.as_ref().filter(|_| situation.engine.name != "patroni")?;
     Some(
@@ -453,7 +458,7 @@ fn check_rollout(situation: &Situation<'_>, rollout: &Rollout) -> Option<Objecti
 }
 
 fn not_a_replica(situation: &Situation<'_>, name: &PodName) -> Objection {
-    let role = situation.report.rows.iter().find(|row| row.pod == *name).map(|row| &row.role);
+    let role = situation.database.rows.iter().find(|row| row.pod == *name).map(|row| &row.role);
     let measured = match role {
         None => format!("the StatefulSet has no pod {name}"),
         Some(Known::Value(role)) => format!("{name} has the role {}", role.word()),
@@ -591,7 +596,7 @@ fn candidate_objections(situation: &Situation<'_>, row: &Row, request: &Promote,
     if let Some(finding) = situation.topology.finding_about(&row.pod, Code::ReplicaIncomplete) {
         let kind =
             if finding.severity == Severity::Critical { ObjectionKind::Permanent } else { ObjectionKind::Transient };
-        found.push(Rule::Incomplete.objection(kind, &finding.message));
+        found.push(Rule::Incomplete.objection(kind, finding.message()));
     }
     found.extend(role_reset::check_persistent(situation, &row.pod));
     found.extend(parts.clients.objections.iter().chain(&parts.promotion.objections).cloned());

@@ -53,7 +53,7 @@ pub(in crate::planner) fn replace_pod(
     let rules = &set.template.scheduling;
     let is_schedulable =
         !node.unschedulable && rules.selects(node) && node.taints.iter().all(|taint| rules.tolerates(taint));
-    let is_same = pod.meta.labels.get(REVISION_LABEL) == Some(&situation.report.head.update_revision)
+    let is_same = pod.meta.labels.get(REVISION_LABEL) == Some(&situation.database.head.update_revision)
         && !pod.meta.labels.iter().any(|(key, value)| is_primary_label(key, value))
         && !set.claim_templates.is_empty()
         && set.template.ephemeral_volumes.is_empty()
@@ -61,7 +61,7 @@ pub(in crate::planner) fn replace_pod(
             || !situation.topology.has_manual_roles()
             || set.init_writers(&situation.container(pod)?).is_empty());
     // With OrderedReady, the controller creates no pod while another one is not ready.
-    let are_ready = situation.report.head.ready == set.replicas;
+    let are_ready = situation.database.head.ready == set.replicas;
     let grace_seconds =
         set.template.grace_seconds.and_then(|seconds| u32::try_from(seconds).ok()).filter(|seconds| *seconds > 0)?;
     let is_slow = backoff_seconds >= REPLACE_FROM_SECONDS;

@@ -45,7 +45,7 @@ pub fn repair(
         objections.extend(super::role_reset::check_fixed_roles(situation));
         objections.extend(super::role_reset::check_persistent(situation, to));
         objections
-            .extend(super::role_reset::check_roles_last(situation, situation.report.rows.iter().map(|row| &row.pod)));
+            .extend(super::role_reset::check_roles_last(situation, situation.database.rows.iter().map(|row| &row.pod)));
     }
     if let Some((run, fenced)) = abandoned.zip(fenced.as_ref()) {
         objections.extend(check_promoted(situation, run, fenced));
@@ -102,7 +102,7 @@ fn guard(step: &mut Step, primary: &PodName) {
 }
 
 fn other_members<'s>(situation: &'s Situation<'_>, primary: &PodName) -> impl Iterator<Item = &'s PodName> {
-    situation.report.rows.iter().filter(move |row| row.wanted && row.pod != *primary).map(|row| &row.pod)
+    situation.database.rows.iter().filter(move |row| row.wanted && row.pod != *primary).map(|row| &row.pod)
 }
 
 /// The members that cannot respond before `fenced` has rejoined: all fenced ones, and those whose pods are not created (`OrderedReady`) or not
@@ -112,7 +112,7 @@ fn blocked_members(situation: &Situation<'_>, fenced: Option<&FailedPrimary>) ->
         return Vec::new();
     }
     let fenced: Vec<PodName> = failover::fenced_members(situation).map(|member| member.pod).collect();
-    let members = situation.report.rows.iter().map(|row| &row.pod);
+    let members = situation.database.rows.iter().map(|row| &row.pod);
     members.filter(|pod| fenced.contains(pod) || situation.node_of(pod).is_none()).cloned().collect()
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::analyze::report::Row;
+use crate::analyze::facts::Row;
 use crate::model::{Authority, Objection, PodName, RoleVariable, Rule, Workload};
 use crate::phrase::{kubectl, list};
 use crate::planner::Situation;
@@ -53,7 +53,7 @@ pub(in crate::planner) fn start_script(situation: &Situation<'_>, set: &Workload
 /// Refuses to promote a member without PVCs while another one has some.
 pub(in crate::planner) fn check_persistent(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
     let has_claims = |row: &Row| !row.claims.is_empty();
-    let rows = || situation.report.rows.iter();
+    let rows = || situation.database.rows.iter();
     (rows().any(has_claims) && rows().any(|row| row.pod == *member && !has_claims(row))).then(|| {
         let measured = format!("{member} has no PVC");
         Rule::EmptyPrimary.permanent(measured).limit("the data of the primary must survive its pod")

@@ -172,7 +172,7 @@ fn notes(situation: &Situation<'_>, to: &Resources) -> Vec<String> {
     let known = FIXED_SETTINGS.iter().find(|(engines, ..)| engines.contains(&situation.engine.name));
     let (_, memory, cpu) = known.copied().unwrap_or((&[], "its caches", "its threads"));
     let settings: Vec<&str> = to.requests.keys().map(|name| if name == "cpu" { cpu } else { memory }).collect();
-    let source = match &situation.report.head.owner {
+    let source = match &situation.database.head.owner {
         Some(owner) if owner.reverts => "Git",
         Some(_) => "the Helm values",
         None => "its manifest",

@@ -37,7 +37,7 @@ fn claim_of<'a>(situation: &Situation<'a>, storage: &StorageChange, member: &Pod
 }
 
 fn orphaned_claims<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Vec<&'a Claim> {
-    let orphaned = situation.report.orphaned_claims.iter().filter_map(|one| {
+    let orphaned = situation.database.orphaned_claims.iter().filter_map(|one| {
         claim_of(situation, storage, &situation.workload.pod_name(one.ordinal))
             .filter(|claim| claim.name() == one.claim.name)
     });
@@ -108,9 +108,9 @@ pub(super) fn outline(
 fn check_operator(
     situation: &Situation<'_>,
     setting: &str,
-    field: fn(&crate::analyze::report::Owner) -> Option<String>,
+    field: fn(&crate::analyze::facts::Owner) -> Option<String>,
 ) -> Option<Objection> {
-    let owner = situation.report.head.owner.as_ref().filter(|owner| owner.reverts && !owner.is_gitops)?;
+    let owner = situation.database.head.owner.as_ref().filter(|owner| owner.reverts && !owner.is_gitops)?;
     let objection = Rule::Owner
         .permanent(format!("managed by {} ({})", owner.title, owner.by))
         .limit(&format!("the operator sets {setting}"));
@@ -124,7 +124,7 @@ fn check_operator(
 
 /// Refuses if Argo CD or Flux would revert the StatefulSet, with this `risk`.
 fn check_gitops(situation: &Situation<'_>, risk: &str) -> Option<Objection> {
-    let owner = situation.report.head.owner.as_ref().filter(|owner| owner.reverts && owner.is_gitops)?;
+    let owner = situation.database.head.owner.as_ref().filter(|owner| owner.reverts && owner.is_gitops)?;
     let hint = format!(
         "suspend its synchronization until {} has the new values",
         owner.instead.as_deref().unwrap_or("its source")
@@ -223,7 +223,7 @@ pub fn storage_notes(situation: &Situation<'_>, kind: RestartKind, storage: &Sto
         )
     };
     let field = format!("{volume} for volumeClaimTemplate {}", volume.template);
-    notes.push(match situation.report.head.owner.as_ref().filter(|owner| owner.is_gitops) {
+    notes.push(match situation.database.head.owner.as_ref().filter(|owner| owner.is_gitops) {
         _ if storage.keeps_template => "the template is not changed: a new member gets a volume as before".to_owned(),
         Some(owner) if owner.reverts => {
             format!("{}: set {field} in {}", owner.title, owner.instead.as_deref().unwrap_or("its source"))

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::Restart;
-use crate::analyze::report::{PodState, Row};
+use crate::analyze::facts::{PodState, Row};
 use crate::analyze::start_failure;
 use crate::engine::Maintenance;
 use crate::model::{CopyState, Known, Needs, PodManagement, PodName, Resource, Role, Verdict};
@@ -30,7 +30,7 @@ fn drain(situation: &Situation<'_>, row: &Row) -> Option<Step> {
 
 /// Whether a primary makes the other members elect a new one before its restart.
 pub(super) fn steps_down(situation: &Situation<'_>, row: &Row) -> bool {
-    let has_replica = situation.report.rows.iter().any(|other| other.role == Known::Value(Role::Replica));
+    let has_replica = situation.database.rows.iter().any(|other| other.role == Known::Value(Role::Replica));
     row.role == Known::Value(Role::Primary) && has_replica && drain(situation, row).is_some()
 }
 
@@ -49,7 +49,7 @@ pub(super) fn plan(
     (member, as_primary): (&PodName, bool),
     (id, now): (RunId, Timestamp),
 ) -> Option<Plan> {
-    let row = situation.report.rows.iter().find(|row| row.pod == *member)?;
+    let row = situation.database.rows.iter().find(|row| row.pod == *member)?;
     let pod = ObjectRef::of(&situation.pod(member)?.meta);
     let Maintenance { objections: _, before: mut steps, rejoined_when, mut after } = maintenance(situation, row);
     for step in &mut steps {
@@ -149,7 +149,7 @@ pub(super) fn is_replaced(situation: &Situation<'_>, plan: &Plan, old: &ObjectRe
     if let Some(gap) = [Resource::Pods, Resource::Claims].into_iter().find_map(|kind| situation.snapshot.gap(kind)) {
         return Verdict::unknown(gap.to_string());
     }
-    let row = situation.report.rows.iter().find(|row| row.wanted && row.pod.0 == *name);
+    let row = situation.database.rows.iter().find(|row| row.wanted && row.pod.0 == *name);
     let Some(row) = row else { return Verdict::broken(format!("{name} was removed by a scale-down")) };
     let Some(pod) = situation.pod(&row.pod) else { return Verdict::not_yet(format!("{name} is not created yet")) };
     if pod.meta.uid == old.uid {

@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use super::objections::check_not_deleting;
 use super::promote::why_primary_stays;
 use super::{Promote, Refusal, Situation, candidates, resize};
-use crate::analyze::report::{PodState, Row};
+use crate::analyze::facts::{PodState, Row};
 use crate::model::{
     Accepted, Known, Objection, ObjectionKind, Overrides, PodManagement, PodName, Resource, Role, Rule, SyncState,
     Verdict,
@@ -120,7 +120,7 @@ impl Restart {
 
     /// The members that are still to be restarted: those that do not work, then the others from the highest ordinal, leaders last.
     fn pending<'s>(&self, situation: &'s Situation<'_>) -> Vec<&'s Row> {
-        let rows = situation.report.rows.iter().filter(|row| row.wanted && self.is_pending(situation, &row.pod));
+        let rows = situation.database.rows.iter().filter(|row| row.wanted && self.is_pending(situation, &row.pod));
         let (mut ready, mut unready): (Vec<&Row>, Vec<&Row>) = rows.partition(|row| safety::works(situation, row));
         // A member that runs may still vote. With OrderedReady there is no choice: a pod is recreated only while all lower ones are ready.
         unready.sort_by_key(|row| {
@@ -151,7 +151,7 @@ pub fn select_pods(
     let revert = revert.map(|(revert, to)| {
         let from = revisions.insert(revert.set.clone(), to.clone()).filter(|from| *from != to);
         let is_in_use = |name: &String| {
-            from.as_ref() == Some(name) || situation.report.rows.iter().any(|row| row.revision.as_ref() == Some(name))
+            from.as_ref() == Some(name) || situation.database.rows.iter().any(|row| row.revision.as_ref() == Some(name))
         };
         let passed = revert.passed.iter().filter(|name| !is_in_use(name)).cloned().collect();
         Revert { passed, from, ..revert }
@@ -160,7 +160,7 @@ pub fn select_pods(
         let is_outdated = row.revision.as_ref() != revisions.get(&situation.set_of(row.pod.as_str()).name());
         row.wanted && member.is_none_or(|member| *member == row.pod) && (is_outdated || !kind.is_rollout())
     };
-    let pods = situation.report.rows.iter().filter(is_selected).filter_map(|row| situation.pod(&row.pod));
+    let pods = situation.database.rows.iter().filter(is_selected).filter_map(|row| situation.pod(&row.pod));
     let pods = pods.map(|pod| ObjectRef::of(&pod.meta)).collect();
     let rolling = RollingRestart {
         kind,
@@ -333,7 +333,7 @@ fn is_primary(situation: &Situation<'_>, row: &Row) -> bool {
 
 /// The members that could replace a primary.
 fn replicas_of<'s>(situation: &'s Situation<'_>, primary: &'s Row) -> impl Iterator<Item = &'s Row> {
-    let others = situation.report.rows.iter().filter(|row| row.wanted && row.pod != primary.pod);
+    let others = situation.database.rows.iter().filter(|row| row.wanted && row.pod != primary.pod);
     others.filter(|row| {
         primary.role == Known::Value(Role::Primary)
             || row.role == Known::Value(Role::Replica)

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::Restart;
-use crate::analyze::report::{Head, PodState, Row};
+use crate::analyze::facts::{Head, PodState, Row};
 use crate::model::{
     ContainerSpec, Objection, ObjectionKind, Phase, Pod, PodName, Resource, Rule, STRATEGY_ANNOTATION, UpdateStrategy,
     Verdict, Workload,
@@ -28,7 +28,7 @@ fn is_reverted(restart: &Restart, set: &Workload) -> bool {
 }
 
 fn rows_of<'s>(situation: &'s Situation<'_>, set: &'s Workload) -> impl Iterator<Item = &'s Row> {
-    situation.report.rows.iter().filter(|row| row.wanted && set.ordinal_of(row.pod.as_str()).is_some())
+    situation.database.rows.iter().filter(|row| row.wanted && set.ordinal_of(row.pod.as_str()).is_some())
 }
 
 /// The StatefulSets whose controller would replace pods by itself: now, or with `--hold` after the next change.
@@ -83,7 +83,7 @@ pub(super) fn release_steps(situation: &Situation<'_>, restart: &Restart) -> Vec
 /// Plans the hold or its end.
 pub(super) fn plan(situation: &Situation<'_>, restart: &Restart, held: bool, (id, now): (RunId, Timestamp)) -> Plan {
     let steps = if held { hold_steps(situation, restart) } else { release_steps(situation, restart) };
-    let owner = situation.report.head.owner.as_ref().filter(|_| held && restart.rolling.revert.is_some());
+    let owner = situation.database.head.owner.as_ref().filter(|_| held && restart.rolling.revert.is_some());
     let notes = owner.map(|owner| format!("{} still has the other template: correct it there, too", owner.title));
     Plan { steps, notes: Vec::from_iter(notes), ..situation.plan(id, now, Goal::Rollout { held }, Vec::new()) }
 }
@@ -151,7 +151,7 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
 pub(super) fn check_canary(situation: &Situation<'_>, restart: &Restart) -> Option<Objection> {
     // A switchover stops the old primary on purpose.
     situation.engine.promoter.is_none().then_some(())?;
-    let pods = || situation.report.rows.iter().filter_map(|row| situation.pod(&row.pod));
+    let pods = || situation.database.rows.iter().filter_map(|row| situation.pod(&row.pod));
     let is_canary =
         |pod: &&Pod| pod.revision() == target(restart, situation.set_of(&pod.meta.name)).map(String::as_str);
     let mut failed = pods().filter(|pod| {

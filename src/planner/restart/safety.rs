@@ -1,7 +1,7 @@
 //! Reasons not to restart a member now.
 
 use super::{Restart, database_objections, is_primary, member, rollout};
-use crate::analyze::report::{PodState, Row};
+use crate::analyze::facts::{PodState, Row};
 use crate::analyze::{broken_reason, is_for_primary};
 use crate::model::{Code, Known, Objection, ObjectionKind, PodName, Role, Rule, SyncState, Verdict, Workload};
 use crate::plan::{ObjectRef, PlannedState, RestartKind};
@@ -40,7 +40,7 @@ pub(super) fn recheck(
     let is_planned = |row: &&Row| situation.pod(&row.pod).is_some_and(|found| found.meta.uid == pod.uid);
     let mut found = database_objections(situation, restart);
     found.extend(rollout::check_still_held(situation, restart));
-    match situation.report.rows.iter().find(is_planned) {
+    match situation.database.rows.iter().find(is_planned) {
         // It serves nobody, and only its restart brings it back.
         Some(row) if is_drained && row.role == Known::Value(Role::Detached) => {
             found.extend(
@@ -74,10 +74,10 @@ pub(super) fn check_members(situation: &Situation<'_>, restart: &Restart, except
     let rule = "all members must be ready and in sync first";
     let status = situation.command("status", "");
     // A comparison of two members does not show which one is wrong.
-    let mut causes = situation.report.causes().filter(|_| situation.topology.has_manual_roles());
+    let mut causes = situation.database.causes().filter(|_| situation.topology.has_manual_roles());
     if let Some(split) = causes.find(|cause| matches!(cause.code, Code::TwoPrimaries | Code::SeparateCluster)) {
         let hint = format!("`{status}` shows what to do");
-        return vec![Rule::TwoPrimaries.permanent(&split.message).limit(rule).hint(hint)];
+        return vec![Rule::TwoPrimaries.permanent(split.message()).limit(rule).hint(hint)];
     }
     let check = |row: &Row| {
         let Objection { kind, measured: why, .. } =
@@ -90,7 +90,7 @@ pub(super) fn check_members(situation: &Situation<'_>, restart: &Restart, except
             .unwrap_or_else(|| format!("wait, or find the cause with `{status}`"));
         Some(Rule::MemberDown.objection(kind, why).hint(hint))
     };
-    let members = situation.report.rows.iter().filter(|row| row.wanted && Some(&row.pod) != except);
+    let members = situation.database.rows.iter().filter(|row| row.wanted && Some(&row.pod) != except);
     members
         .filter_map(check)
         .chain(situation.statefulsets().filter_map(|set| check_available(situation, set)))
@@ -174,10 +174,10 @@ pub(super) fn check_new_template(restart: &Restart) -> Option<Objection> {
 /// The checks of a member that is neither ready nor responds. It may be the primary, or may have been.
 fn check_unresponsive(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
     let mut found = Vec::new();
-    let findings = &situation.report.findings;
+    let findings = &situation.database.findings;
     for finding in findings.iter().filter(|one| matches!(one.code, Code::FormerPrimary | Code::PrimaryRestartsEmpty)) {
         let status = situation.command("status", "");
-        let objection = Rule::History.permanent(&finding.message).limit(&finding.why);
+        let objection = Rule::History.permanent(finding.message()).limit(&finding.why);
         found.push(objection.hint(format!("`{status}` shows what to do first")));
     }
     let has_primary = situation.topology.primaries().next().is_some();

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::objections::{self, check_data_kept, check_retention_policy, scale_down_objections};
-use crate::analyze::report::{PodState, Row, RowClaim};
+use crate::analyze::facts::{PodState, Row, RowClaim};
 use crate::engine::{Removal, RemovalRequest};
 use crate::model::{Known, NodeName, Objection, Overrides, PodName, Role, Rule, Snapshot, Verdict};
 use crate::phrase::{bytes, count, kubectl};

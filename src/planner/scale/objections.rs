@@ -1,7 +1,7 @@
 //! Reasons to refuse a smaller StatefulSet: its controllers, its pods, and the roles and the disk space of the members that remain.
 
+use crate::analyze::facts::{PodState, Row, RowClaim};
 use crate::analyze::find_diverged;
-use crate::analyze::report::{PodState, Row, RowClaim};
 use crate::engine::Removal;
 use crate::model::{
     ClaimName, ClaimPolicy, Code, Finding, Known, Member, Needs, Objection, ObjectionKind, Overrides, Part, Pdb,
@@ -89,7 +89,7 @@ impl Members<'_, '_> {
 
     /// An unknown engine has no roles. With any other one, a member with an unknown role may be the primary.
     fn check_roles_known(&self) -> Vec<Objection> {
-        if !self.has_roles() && self.situation.report.head.engine.engine == "generic" {
+        if !self.has_roles() && self.situation.database.head.engine.engine == "generic" {
             return Vec::new();
         }
         let rule = "a member with an unknown role may have the newest data";
@@ -112,7 +112,7 @@ impl Members<'_, '_> {
     fn check_not_diverged(&self) -> Vec<Objection> {
         let diverged = find_diverged(&self.situation.topology).into_iter();
         let removed = diverged.filter(|(one, _)| self.situation.removed(self.replicas).any(|row| row.pod == one.pod));
-        let objection = |(member, how): (&Member, String)| {
+        let objection = |(member, how): (&Member, _)| {
             Rule::Diverged
                 .permanent(format!("{} {how}", member.pod))
                 .about(member.pod.clone())
@@ -126,7 +126,7 @@ impl Members<'_, '_> {
         let behind = self.situation.topology.findings.iter().find(|finding| finding.code == Code::PrimaryBehind);
         let outside = self.situation.removed(self.replicas).filter(|row| row.role.value() == Some(&Role::Detached));
         let older = || outside.flat_map(|row| &row.claims).find(|claim| self.situation.predates_members(&claim.name));
-        let measured = behind.map(|finding| finding.message.clone()).or_else(|| Some(older_claim(&older()?.name)))?;
+        let measured = behind.map(Finding::message).or_else(|| Some(older_claim(&older()?.name)))?;
         let rule = "a member that may have the only copy of the data cannot be removed";
         let objection = Rule::Diverged.permanent(measured).limit(rule);
         Some(objection.hint("check that the other members have all data"))
@@ -213,7 +213,7 @@ pub(in crate::planner) fn check_free_space(
     replicas: u32,
 ) -> Vec<Objection> {
     let rule = |to_move: &str| format!("every remaining member must have space for {to_move}");
-    let row = situation.report.rows.iter().find(|row| row.pod == *pod && !row.claims.is_empty());
+    let row = situation.database.rows.iter().find(|row| row.pod == *pod && !row.claims.is_empty());
     let used = || row?.claims.iter().map(|claim| claim.used_bytes.value().copied()).sum::<Option<u64>>();
     let to_move = match (&removal.bytes_to_move, used()) {
         (None, _) => return Vec::new(),
@@ -258,7 +258,7 @@ pub(in crate::planner) fn scale_down_objections(situation: &Situation<'_>, repli
 
 /// Refuses if data that a scale-down to `replicas` promises to keep would be lost with the pods.
 pub(in crate::planner) fn check_data_kept(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
-    let claims = situation.report.rows.iter().flat_map(|row| &row.claims);
+    let claims = situation.database.rows.iter().flat_map(|row| &row.claims);
     let terminating = claims.filter(|claim| claim.phase == "Terminating").map(|claim| {
         let measured = format!("pvc/{} is terminating: it is deleted with its pod", claim.name);
         Rule::Claim
@@ -271,9 +271,9 @@ pub(in crate::planner) fn check_data_kept(situation: &Situation<'_>, replicas: u
         matches!(finding.code, Code::DataWithoutClaim | Code::PersistenceOff | Code::PersistenceFails)
             && finding.severity != Severity::Note
     };
-    let ephemeral = situation.report.findings.iter().find(is_ephemeral).filter(|_| stops_all).map(|finding| {
+    let ephemeral = situation.database.findings.iter().find(is_ephemeral).filter(|_| stops_all).map(|finding| {
         let rule = "when all members stop, only the data on PVCs remains";
-        Rule::Ephemeral.permanent(finding.message.clone()).limit(rule)
+        Rule::Ephemeral.permanent(finding.message()).limit(rule)
     });
     check_retention_policy(situation).into_iter().chain(terminating).chain(ephemeral).collect()
 }
@@ -292,7 +292,7 @@ kubectl(r#"patch statefulset {} -n {} --type merge -p '{"spec":{"persistentVolum
 }
 
 fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
-    let owner = situation.report.head.owner.as_ref().filter(|owner| owner.reverts)?;
+    let owner = situation.database.head.owner.as_ref().filter(|owner| owner.reverts)?;
     let objection = Rule::Owner
         .permanent(format!("managed by {} ({})", owner.title, owner.by))
         .limit("a change of the replicas would be reverted");
@@ -319,7 +319,7 @@ fn check_pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
         };
         Some(Rule::NotReady.transient(format!("{} is not ready: {why}", row.pod)))
     });
-    let others = situation.report.rows.iter().filter(|row| !situation.remaining(replicas).any(|one| one == *row));
+    let others = situation.database.rows.iter().filter(|row| !situation.remaining(replicas).any(|one| one == *row));
     let being_removed = others.filter_map(|row| {
         let measured = if row.state == PodState::Terminating {
             format!("{} is terminating", row.pod)

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use super::down::{claim_deletion_note, delete_claim_step, remaining_claims_kept};
 use super::objections::scale_down_objections;
-use crate::analyze::report::{OrphanedClaim, Rollout};
+use crate::analyze::facts::{OrphanedClaim, Rollout};
 use crate::analyze::{is_primary_label, is_replica_label};
 use crate::engine::{self, Addition, AdditionRequest, OldVolume};
 use crate::model::{
@@ -51,7 +51,7 @@ pub fn scale_up(situation: &Situation<'_>, request: &ScaleUp, id: RunId, now: Ti
     {
         let ordinal = set.first_ordinal.saturating_add(from);
         let pod = set.pod_name(ordinal);
-        let orphaned: Vec<_> = situation.report.orphaned_claims.iter().filter(|one| one.ordinal == ordinal).collect();
+        let orphaned: Vec<_> = situation.database.orphaned_claims.iter().filter(|one| one.ordinal == ordinal).collect();
         let member = AdditionRequest {
             workload: set,
             name: pod.clone(),
@@ -133,7 +133,7 @@ fn add_steps(
 
 /// The reasons against any new member: the current ones must be a healthy cluster, as after a scale-down.
 fn check_cluster(situation: &Situation<'_>) -> Vec<Objection> {
-    let (set, head) = (situation.workload, &situation.report.head);
+    let (set, head) = (situation.workload, &situation.database.head);
     if set.replicas == 0 {
         let rule = "a member is added to a running cluster";
         let objection = Rule::NotReady.permanent("the StatefulSet has no members").limit(rule);
@@ -152,11 +152,9 @@ fn check_cluster(situation: &Situation<'_>) -> Vec<Objection> {
     });
     let split = situation.topology.findings.iter().find(|one| one.code == Code::SeparateCluster);
     found.extend(
-        split.map(|finding| {
-            Rule::Clusters.transient(finding.message.clone()).limit("all members must be in one cluster")
-        }),
+        split.map(|finding| Rule::Clusters.transient(finding.message()).limit("all members must be in one cluster")),
     );
-    let detached = situation.report.rows.iter().filter(|row| row.role == Known::Value(Role::Detached));
+    let detached = situation.database.rows.iter().filter(|row| row.role == Known::Value(Role::Detached));
     found.extend(detached.map(|row| {
         let measured = format!("{} takes no part in the cluster", row.pod);
         Rule::NotReady.transient(measured).limit("all current members must be in the cluster")
@@ -233,9 +231,9 @@ fn check_orphaned(
 
 /// Refuses to delete orphaned PVCs that may have the only copy of some data: `kubectl scale` may have removed their pod.
 fn check_deletion(situation: &Situation<'_>, pod: &PodName) -> Option<Objection> {
-    let critical = situation.report.findings.iter().find(|one| one.severity == Severity::Critical);
+    let critical = situation.database.findings.iter().find(|one| one.severity == Severity::Critical);
     let why = match (critical, &situation.topology.members_without_pod) {
-        (Some(finding), _) => finding.message.clone(),
+        (Some(finding), _) => finding.message(),
         _ if situation.topology.primaries().count() == 1
             && engine::has_full_copies(situation.engine)
             && !situation.is_sharded() =>
@@ -282,15 +280,15 @@ pub(in crate::planner) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -
     }
     if let Some(finding) = topology.finding_about(pod, Code::ReplicaIncomplete) {
         let is_certain = finding.severity == Severity::Critical;
-        return if is_certain { Verdict::broken(&finding.message) } else { Verdict::not_yet(&finding.message) };
+        return if is_certain { Verdict::broken(finding.message()) } else { Verdict::not_yet(finding.message()) };
     }
     let is_joining = |code| {
         matches!(code, Code::MembersChanging | Code::PodWithoutMember | Code::SeparateCluster | Code::TwoPrimaries)
     };
     if let Some(finding) = topology.findings.iter().find(|finding| {
-        is_joining(finding.code) || finding.code == Code::ReplicationBroken && finding.subject == format!("pod/{pod}")
+        is_joining(finding.code) || finding.code == Code::ReplicationBroken && finding.subject.is_pod(pod)
     }) {
-        return Verdict::not_yet(finding.message.clone());
+        return Verdict::not_yet(finding.message());
     }
     match &member.role {
         Known::Unknown(_) if situation.engine.name == "generic" => Verdict::Holds,

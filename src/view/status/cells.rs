@@ -1,6 +1,6 @@
 //! Cells of the status table.
 
-use crate::analyze::report::{PodState, Row, RowClaim, Safe};
+use crate::analyze::facts::{PodState, Row, RowClaim, Safe};
 use crate::model::{Known, Lag, Role, Sessions, SyncState};
 use crate::phrase;
 use crate::view::style::{BAD, GOOD, PLAIN, WARNING};

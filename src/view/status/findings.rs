@@ -1,7 +1,7 @@
 //! The causes, each with its consequences and what to do.
 
-use crate::analyze::report::Report;
-use crate::model::{Code, Finding, Severity};
+use crate::analyze::report::{MergedFinding, Report};
+use crate::model::{Code, Severity};
 use crate::view::paragraph::{self, Paragraph};
 use crate::view::style::{CRITICAL, DIM, PLAIN, WARNING};
 use crate::view::{Layout, Screen, Width};
@@ -11,8 +11,9 @@ pub(super) fn write(out: &mut String, report: &Report, severities: &[Severity], 
     // In an emergency, the last command on the screen should be one that helps.
     let is_urgent = layout.width == Width::Default
         && report.first_problem().is_some_and(|first| first.severity == Severity::Critical);
-    let is_shown =
-        |finding: &&Finding| !(is_urgent && finding.severity == Severity::Note && finding.code == Code::PdbMissing);
+    let is_shown = |finding: &&MergedFinding| {
+        !(is_urgent && finding.severity == Severity::Note && finding.code == Code::PdbMissing)
+    };
     let causes = || report.causes().filter(|finding| severities.contains(&finding.severity)).filter(is_shown);
     let Some(longest) = causes().map(|finding| finding.severity.word().len()).max() else { return };
     for (index, cause) in causes().enumerate() {
@@ -32,7 +33,7 @@ struct Block<'a> {
 }
 
 impl Block<'_> {
-    fn write(&mut self, report: &Report, cause: &Finding) {
+    fn write(&mut self, report: &Report, cause: &MergedFinding) {
         let (indent, is_wide) = (self.indent, self.layout.width == Width::Wide);
         let prefix = format!("{:indent$}", cause.severity.word());
         let prefix_style = match cause.severity {
@@ -40,8 +41,8 @@ impl Block<'_> {
             Severity::Warning => WARNING,
             Severity::Note => DIM,
         };
-        let with_code = |finding: &Finding| format!("{} [{}]", finding.message, finding.code.as_str());
-        let message = if is_wide { with_code(cause) } else { cause.message.clone() };
+        let with_code = |finding: &MergedFinding| format!("{} [{}]", finding.message, finding.code);
+        let message = if is_wide { with_code(cause) } else { cause.message.to_string() };
         Paragraph { prefix: &prefix, prefix_style, body: &message, body_style: PLAIN, indent }
             .write(self.out, self.screen);
         self.line("", &cause.why, DIM);
@@ -50,17 +51,17 @@ impl Block<'_> {
         if is_wide {
             consequences.for_each(|finding| self.line("leads to: ", &with_code(finding), DIM));
         } else {
-            let others = consequences.filter(|finding| finding.summary() != cause.summary());
+            let others = consequences.filter(|finding| finding.message.summary() != cause.message.summary());
             self.line("leads to: ", &summarise(others), DIM);
         }
         if let Some(next) = &cause.next {
-            paragraph::command(self.out, indent, next, self.screen);
+            paragraph::command(self.out, indent, &next.to_string(), self.screen);
         }
         // A note needs no action.
         for option in cause.options.iter().filter(|_| is_wide || cause.severity != Severity::Note) {
             self.line("- ", &option.action, PLAIN);
             if let Some(command) = &option.command {
-                paragraph::command(self.out, indent + 2, command, self.screen);
+                paragraph::command(self.out, indent + 2, &command.to_string(), self.screen);
             }
         }
     }
@@ -76,15 +77,15 @@ impl Block<'_> {
 }
 
 /// Lists consequences without their evidence, and only the first of each kind. Unknown roles and pinned volumes are already shown.
-fn summarise<'f>(consequences: impl Iterator<Item = &'f Finding>) -> String {
-    let consequences: Vec<&Finding> = consequences
+fn summarise<'f>(consequences: impl Iterator<Item = &'f MergedFinding>) -> String {
+    let consequences: Vec<&MergedFinding> = consequences
         .filter(|finding| {
             finding.severity != Severity::Note && !matches!(finding.code, Code::ProbeFailed | Code::VolumeNodeNotReady)
         })
         .collect();
-    let describe = |kind: &[&Finding]| match kind.len() - 1 {
-        0 => kind[0].summary().to_owned(),
-        more => format!("{} (and {more} more)", kind[0].summary()),
+    let describe = |kind: &[&MergedFinding]| match kind.len() - 1 {
+        0 => kind[0].message.summary(),
+        more => format!("{} (and {more} more)", kind[0].message.summary()),
     };
     consequences.chunk_by(|one, other| one.code == other.code).map(describe).collect::<Vec<_>>().join("; ")
 }

@@ -1,7 +1,8 @@
 //! The headline, and one line for each aspect of the StatefulSet.
 
 use super::{cells, knows_engine};
-use crate::analyze::report::{Head, Owner, PdbSummary, Report, Rollout, is_peer_cluster};
+use crate::analyze::facts::{Head, Owner, PdbSummary, Rollout, is_peer_cluster};
+use crate::analyze::report::Report;
 use crate::model::{Code, Known, PodName, Role};
 use crate::phrase;
 use crate::view::Screen;
@@ -11,18 +12,18 @@ use crate::view::style::{DIM, HEADLINE, PLAIN};
 const INDENT: usize = 12;
 
 pub(super) fn write_headline(out: &mut String, report: &Report, screen: &Screen) {
-    let body = headline(report);
-    let mut write = |prefix, body| {
+    let (state, verdict) = headline(report);
+    let line = verdict.as_ref().map_or_else(|| state.clone(), |verdict| format!("{state}; {verdict}"));
+    let mut write = |prefix, body: &str| {
         Paragraph { prefix, prefix_style: PLAIN, body, body_style: HEADLINE, indent: 2 }.write(out, screen);
     };
     // A healthy database has two statements, which are read more easily on a line each.
-    match body.split_once("; ").filter(|_| report.is_healthy() && screen.width.is_some_and(|width| body.len() > width))
-    {
-        Some((state, safe)) => {
-            write("", state);
+    match verdict.as_ref().filter(|_| report.is_healthy() && screen.width.is_some_and(|width| line.len() > width)) {
+        Some(safe) => {
+            write("", &state);
             write("  ", safe);
         }
-        None => write("", &body),
+        None => write("", &line),
     }
 }
 
@@ -46,7 +47,7 @@ pub(super) fn write_details(out: &mut String, report: &Report, sets: &[Report], 
             ("managed", report.head.owner.as_ref().map(owner).unwrap_or_default()),
         ]);
     }
-    lines.extend(report.first_problem().map(|_| ("pods", report.head.verdict.replacen(&report.head.alarm, "", 1))));
+    lines.extend(report.first_problem().map(|_| ("pods", report.head.verdict.safe_to_stop.clone())));
     for (label, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
         let prefix = format!("{:INDENT$}", format!("  {label}"));
         Paragraph { prefix: &prefix, prefix_style: DIM, body, body_style: PLAIN, indent: INDENT }.write(out, screen);
@@ -77,7 +78,8 @@ fn by_statefulset(
     std::iter::once(label).chain(std::iter::repeat("")).zip(lines).collect()
 }
 
-fn headline(report: &Report) -> String {
+/// The first statement of the headline, with the name of the database, and the second one.
+fn headline(report: &Report) -> (String, Option<String>) {
     let head = &report.head;
     let location = if head.namespace.is_empty() { String::new() } else { format!(" in {}", head.namespace) };
     let ready = match head.replicas {
@@ -86,20 +88,21 @@ fn headline(report: &Report) -> String {
         replicas if report.is_healthy() => Some(format!("healthy, {}/{replicas} ready", head.ready)),
         replicas => Some(format!("{}/{replicas} ready", head.ready)),
     };
-    let verdict = match report.first_problem() {
-        Some(cause) => {
-            let alarm = &head.alarm;
-            let summary = cause.summary();
-            let summary = summary.strip_prefix(&format!("{} ", head.database_display())).unwrap_or(summary);
-            // The alarm already names these.
-            let is_named =
-                matches!(cause.code, Code::NoPrimary | Code::TwoPrimaries | Code::SetDeleting) && !alarm.is_empty();
-            Some(if is_named { alarm.trim_end_matches("; ").to_owned() } else { format!("{alarm}{summary}") })
+    let subject = head.database_subject();
+    let verdict = match (report.first_problem(), &head.verdict.alarm) {
+        // The alarm already names these.
+        (Some(cause), Some(alarm))
+            if matches!(cause.code, Code::NoPrimary | Code::TwoPrimaries | Code::SetDeleting) =>
+        {
+            alarm.clone()
         }
-        None => (!head.verdict.is_empty()).then(|| head.verdict.clone()),
+        (Some(cause), _) => head.verdict.with_alarm(&cause.message_after(&subject).summary()),
+        (None, _) => head.verdict.to_string(),
     };
-    let parts: Vec<String> = [ready, verdict].into_iter().flatten().collect();
-    format!("{}{location}: {}", head.database_display(), parts.join("; "))
+    match ready {
+        Some(ready) => (format!("{subject}{location}: {ready}"), Some(verdict)),
+        None => (format!("{subject}{location}: {verdict}"), None),
+    }
 }
 
 fn standby_leader(report: &Report) -> Option<&str> {

@@ -1,6 +1,8 @@
 //! Numbered notes below the table: one for each reason, however many rows share it.
 
-use crate::analyze::report::{PodState, Report, Row, Safe};
+use crate::analyze::facts::{PodState, Row, Safe};
+use crate::analyze::report::Report;
+use crate::model::Subject;
 use crate::view::paragraph::{self, Paragraph};
 use crate::view::style::{DIM, PLAIN};
 use crate::view::{Screen, text};
@@ -8,8 +10,8 @@ use crate::view::{Screen, text};
 /// The notes of one table.
 pub(super) struct Notes<'a> {
     notes: Vec<Note<'a>>,
-    /// Pods with a finding, which explains their state.
-    explained: Vec<&'a str>,
+    /// The objects with a finding, which explains their state.
+    explained: Vec<&'a Subject>,
 }
 
 #[derive(PartialEq)]
@@ -21,12 +23,7 @@ struct Note<'a> {
 impl<'a> Notes<'a> {
     /// Collects the reasons of all rows, in reading order.
     pub(super) fn of(report: &'a Report) -> Self {
-        // A merged finding has only its first pod as the subject.
-        let of_pods = || report.findings.iter().filter_map(|one| Some((one.subject.strip_prefix("pod/")?, one)));
-        let merged = of_pods().filter_map(|(_, one)| one.message.strip_prefix("pods ")).flat_map(|names| {
-            names.split([' ', ',']).take_while(|word| ["", "and"].contains(word) || word.contains('-'))
-        });
-        let explained = of_pods().map(|(pod, _)| pod).chain(merged).collect();
+        let explained = report.findings.iter().flat_map(|one| one.others.iter().chain([&one.subject])).collect();
         let mut gathered = Self { notes: Vec::new(), explained };
         for row in &report.rows {
             for note in gathered.state_note(row).into_iter().chain(blocker_notes(row)) {
@@ -55,7 +52,7 @@ impl<'a> Notes<'a> {
             }
             PodState::Ready | PodState::Terminating | PodState::Missing => "",
         };
-        let explained = why.is_empty() || self.explained.contains(&row.pod.as_str());
+        let explained = why.is_empty() || self.explained.iter().any(|subject| subject.is_pod(&row.pod));
         (!explained).then_some(Note { why, next: None })
     }
 

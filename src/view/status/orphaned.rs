@@ -1,7 +1,8 @@
 //! The table of orphaned PVCs.
 
 use super::cells;
-use crate::analyze::report::{OrphanedClaim, Report};
+use crate::analyze::facts::OrphanedClaim;
+use crate::analyze::report::Report;
 use crate::model::{NodeName, PodName, VolumeName};
 use crate::view::table::{self, Cell, Column};
 use crate::view::{Layout, Screen, Width};

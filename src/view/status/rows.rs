@@ -2,7 +2,8 @@
 
 use super::notes::Notes;
 use super::{cells, knows_engine};
-use crate::analyze::report::{Report, Row, RowClaim};
+use crate::analyze::facts::{Row, RowClaim};
+use crate::analyze::report::Report;
 use crate::model::{Known, NodeName, Sessions, VolumeName};
 use crate::view::table::{self, Cell, Column, OPTIONAL_RANK};
 use crate::view::{Layout, Screen, Width};

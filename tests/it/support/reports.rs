@@ -1,11 +1,12 @@
 //! Sample reports.
 
-use kubectl_stateful::analyze::report::{
-    Head, OrphanedClaim, Owner, PdbSummary, PodState, Report, Rollout, Row, RowClaim, Safe, ServiceSummary,
+use kubectl_stateful::analyze::facts::{
+    Assessment, Head, OrphanedClaim, Owner, PdbSummary, PodState, Rollout, Row, RowClaim, Safe, ServiceSummary,
 };
+use kubectl_stateful::analyze::report::{MergedFinding, Report};
 use kubectl_stateful::model::{
-    Code, Finding, Known, Lag, NodeName, Objection, PodName, Recognised, Role, Rule, Sessions, Severity, SyncRule,
-    SyncState,
+    Call, Change, Code, Command, Finding, Known, Lag, NodeName, Objection, PodName, Recognised, Request, Role, Rule,
+    Sessions, Severity, Subject, SyncRule, SyncState, Verb,
 };
 
 const GI: u64 = 1 << 30;
@@ -56,8 +57,8 @@ pub(crate) fn broken() -> Report {
     report.head.sessions = Known::unknown("not reported by db-0");
     report.head.service.resolved_names = Known::Value(2);
     report.head.pdbs = Known::Value(vec![pdb(0)]);
-    report.head.alarm = "NO PRIMARY; ".into();
-    report.head.verdict = "NO PRIMARY; no pod is safe to stop".into();
+    report.head.verdict =
+        Assessment { alarm: Some("NO PRIMARY".into()), safe_to_stop: "no pod is safe to stop".into() };
     report.rows[0] = Row {
         state: PodState::Terminating,
         role: Known::unknown("no response within 5s"),
@@ -89,36 +90,30 @@ pub(crate) fn broken() -> Report {
     let node = Finding::new(
         Severity::Critical,
         Code::NodeNotReady,
-        "node/node-1",
-        "node/node-1 has been NotReady for 5m".to_owned(),
+        Subject::Node("node-1".into()),
+        "has been NotReady for 5m",
     )
     .why("the data of db-0 is on a local volume of this node")
     .option(
         "fail over; the data loss is shown before you confirm",
-        "kubectl stateful promote db --failover -n shop".to_owned(),
+        Command::plugin(&"shop".into(), Request::Failover("db".into())),
     )
     .option("bring the node back", None);
-    report.findings = vec![
+    let set = Subject::Set("db".into());
+    let findings = [
         node.clone(),
-        Finding::new(
-            Severity::Warning,
-            Code::ClaimsOrphaned,
-            "persistentvolumeclaim/data-db-3",
-            "pvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2".to_owned(),
-        )
-        .why("db-3 would start with this old data after a scale-up")
-        .next("kubectl delete pvc data-db-3 -n shop".to_owned()),
-        Finding::new(Severity::Note, Code::VolumesInOneZone, "statefulset/db", "all volumes are in zone b".to_owned()),
+        Finding::new(Severity::Warning, Code::ClaimsOrphaned, Subject::Claim("data-db-3".into()), "is orphaned")
+            .evidence("the StatefulSet has ordinals 0-2")
+            .why("db-3 would start with this old data after a scale-up")
+            .next(Command::change(&"shop".into(), Change::DeleteClaims(vec!["data-db-3".into()]))),
+        Finding::sentence(Severity::Note, Code::VolumesInOneZone, &set, "all volumes are in zone b"),
         Finding {
             caused_by: vec![node.reference()],
-            ..Finding::new(
-                Severity::Critical,
-                Code::NoPrimary,
-                "statefulset/db",
-                "statefulset/db has no primary: none of its 2 members accepts writes".to_owned(),
-            )
+            ..Finding::new(Severity::Critical, Code::NoPrimary, &set, "has no primary")
+                .evidence("none of its 2 members accepts writes")
         },
     ];
+    report.findings = findings.map(MergedFinding::from).into();
     report
 }
 
@@ -176,7 +171,7 @@ pub(crate) fn empty() -> Report {
     report.head.sessions = Known::unknown("no pod is running");
     report.head.version = Known::unknown("no pod is running");
     report.head.timeline = None;
-    report.head.verdict = "scaled to 0".into();
+    report.head.verdict.safe_to_stop = "scaled to 0".into();
     report.head.pdbs = Known::Value(Vec::new());
     report.rows = Vec::new();
     report.orphaned_claims = (0..2)
@@ -198,7 +193,8 @@ pub(crate) fn unresponsive() -> Report {
     report.head.primaries = Known::unknown(why);
     report.head.sessions = Known::unknown(why);
     report.head.timeline = None;
-    report.head.verdict = "unknown which pods are safe to stop: cluster role unknown (no response within 5s)".into();
+    report.head.verdict.safe_to_stop =
+        "unknown which pods are safe to stop: cluster role unknown (no response within 5s)".into();
     for row in &mut report.rows {
         row.role = Known::unknown(why);
         row.sessions = Known::unknown(why);
@@ -218,7 +214,7 @@ pub(crate) fn twelve() -> Report {
     report.head.replicas = 12;
     report.head.ready = 12;
     report.head.service.resolved_names = Known::Value(12);
-    report.head.verdict = "safe to stop: db-1..db-11, one at a time".into();
+    report.head.verdict.safe_to_stop = "safe to stop: db-1..db-11, one at a time".into();
     report
 }
 
@@ -229,7 +225,7 @@ pub(crate) fn long_names() -> Report {
     report.head.name = name.into();
     report.head.service.name = name.into();
     report.head.primaries = Known::Value(vec![PodName(format!("{name}-0"))]);
-    report.head.verdict = format!("safe to stop: {name}-1 or {name}-2, one at a time");
+    report.head.verdict.safe_to_stop = format!("safe to stop: {name}-1 or {name}-2, one at a time");
     for row in &mut report.rows {
         row.pod = PodName(format!("{name}-{}", row.ordinal));
         row.node = Some(NodeName(format!("ip-10-0-0-{}.eu-central-1.compute.internal", row.ordinal)));
@@ -244,19 +240,12 @@ pub(crate) fn hostile() -> Report {
     report.rows[2].state =
         PodState::NotReady("Readiness probe failed:\n\u{1b}[2J\u{1b}]0;owned\u{7} 😀\r\n".to_owned());
     report.head.ready = 2;
-    report.findings = vec![Finding {
-        severity: Severity::Warning,
-        code: Code::ProbeFailed,
-        subject: "pod/db-1".to_owned(),
-        message:
-            "db-1 は応答しませんデータベースシステムは起動処理中ですしばらくしてからもう一度試してください致命的エラー \
-                      🐘🔥 and \u{202e}desrever\u{202c}, then\u{200b}nothing"
-                .to_owned(),
-        why: "\u{1b}[31mred\u{1b}[0m \u{9b}2J".to_owned(),
-        next: Some("kubectl logs db-1 -n shop\u{1b}[A".to_owned()),
-        options: Vec::new(),
-        caused_by: Vec::new(),
-    }];
+    let text = "db-1 は応答しませんデータベースシステムは起動処理中ですしばらくしてからもう一度試してください致命的エラー \
+                      🐘🔥 and \u{202e}desrever\u{202c}, then\u{200b}nothing";
+    let finding = Finding::sentence(Severity::Warning, Code::ProbeFailed, Subject::Pod("db-1".into()), text)
+        .why("\u{1b}[31mred\u{1b}[0m \u{9b}2J")
+        .next(Command::from(Call::Read(Verb::Logs, "db-1 -n shop\u{1b}[A".to_owned())));
+    report.findings = vec![finding.into()];
     report
 }
 
@@ -353,8 +342,7 @@ pub(crate) fn head(name: &str, verdict: &str) -> Head {
         classes: vec!["fast-local".to_owned()],
         pinned_to_nodes: Known::Value(true),
         pdbs: Known::Value(vec![pdb(1)]),
-        verdict: verdict.to_owned(),
-        alarm: String::new(),
+        verdict: Assessment { alarm: None, safe_to_stop: verdict.to_owned() },
     }
 }
 

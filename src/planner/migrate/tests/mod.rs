@@ -34,8 +34,9 @@ fn situation(cluster: &TestCluster) -> Situation<'_> {
     Situation {
         snapshot: &cluster.snapshot,
         workload: &cluster.snapshot.workloads[0],
-        sets: vec![(&cluster.snapshot.workloads[0], cluster.report().head)],
-        report: cluster.report(),
+        sets: vec![(&cluster.snapshot.workloads[0], cluster.facts().head)],
+        database: cluster.facts(),
+        nodes: crate::analyze::facts::NodeIndex::new(&cluster.snapshot.nodes),
         topology: cluster.topology.clone(),
         engine: engine::by_name("postgres").expect("PostgreSQL"),
         container: None,

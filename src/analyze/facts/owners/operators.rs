@@ -1,0 +1,197 @@
+//! Operators that create StatefulSets from a custom resource, or run pods without them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::analyze::facts::Owner;
+use crate::model::{Meta, Pod};
+use crate::phrase::kubectl;
+
+struct Operator {
+    title: &'static str,
+    /// API group and kind of the custom resource that owns the StatefulSets.
+    resource: (&'static str, &'static str),
+    /// A label that only this operator sets, `KEY` or `KEY=VALUE`, and the label with the name of the custom resource.
+    /// For StatefulSets without an owner reference.
+    labels: Option<(&'static str, &'static str)>,
+    /// The field for the number of members; `{}` is the custom resource.
+    instead: &'static str,
+    /// Whether it refuses to scale down.
+    only_grows: bool,
+    /// How to switch the primary over, if the operator chooses it.
+    switch: Option<&'static str>,
+    /// How to make it restart the members, from its documentation; `{}` is the custom resource.
+    restart: &'static str,
+    /// The field for the volumes, from its documentation.
+    volumes: &'static str,
+}
+
+const OPERATORS: &[Operator] = &[
+    Operator {
+        title: "Zalando postgres-operator",
+        volumes: "spec.volume",
+        resource: ("acid.zalan.do", "postgresql"),
+        labels: Some(("application=spilo", "cluster-name")),
+        instead: "numberOfInstances of {}",
+        only_grows: false,
+        switch: Some("run `patronictl switchover` in one of its pods"),
+        restart: "change an annotation in spec.podAnnotations of {}",
+    },
+    Operator {
+        title: "Crunchy PGO",
+        volumes: "spec.instances[].dataVolumeClaimSpec",
+        resource: ("postgres-operator.crunchydata.com", "PostgresCluster"),
+        labels: Some(("postgres-operator.crunchydata.com/cluster", "postgres-operator.crunchydata.com/cluster")),
+        // Each member has its own StatefulSet.
+        instead: "replicas of its instance set in {}",
+        only_grows: false,
+        switch: Some("run `patronictl switchover` in container database"),
+        restart: "change an annotation in spec.metadata.annotations of {}",
+    },
+    Operator {
+        title: "cass-operator",
+        volumes: "spec.storageConfig.cassandraDataVolumeClaimSpec",
+        resource: ("cassandra.datastax.com", "CassandraDatacenter"),
+        labels: Some(("cassandra.datastax.com/datacenter", "cassandra.datastax.com/datacenter")),
+        instead: "spec.size of {}, or of the K8ssandraCluster that manages it",
+        only_grows: false,
+        switch: None,
+        restart: "create a CassandraTask with the command restart for {}",
+    },
+    Operator {
+        title: "ECK",
+        volumes: "spec.nodeSets[].volumeClaimTemplates",
+        resource: ("elasticsearch.k8s.elastic.co", "Elasticsearch"),
+        labels: Some(("elasticsearch.k8s.elastic.co/cluster-name", "elasticsearch.k8s.elastic.co/cluster-name")),
+        instead: "the count of its nodeSet in {}",
+        only_grows: false,
+        switch: None,
+        restart: "change an annotation in the podTemplate of each nodeSet in {}",
+    },
+    Operator {
+        title: "MySQL Operator",
+        volumes: "spec.datadirVolumeClaimTemplate",
+        resource: ("mysql.oracle.com", "InnoDBCluster"),
+        labels: Some(("mysql.oracle.com/cluster", "mysql.oracle.com/cluster")),
+        instead: "spec.instances of {}",
+        only_grows: false,
+        switch: Some("run `cluster.setPrimaryInstance()` in MySQL Shell"),
+        restart: "change an annotation in spec.podAnnotations of {}",
+    },
+    Operator {
+        title: "MOCO",
+        volumes: "spec.volumeClaimTemplates",
+        resource: ("moco.cybozu.com", "MySQLCluster"),
+        labels: Some(("app.kubernetes.io/created-by=moco", "app.kubernetes.io/instance")),
+        instead: "spec.replicas of {}",
+        only_grows: true,
+        switch: Some("annotate the primary's pod with moco.cybozu.com/demote=true"),
+        restart: "change an annotation in spec.podTemplate of {}",
+    },
+    Operator {
+        title: "mariadb-operator",
+        volumes: "spec.storage",
+        resource: ("k8s.mariadb.com", "MariaDB"),
+        labels: None,
+        instead: "spec.replicas of {}",
+        only_grows: false,
+        switch: Some("change spec.replication.primary.podIndex of the MariaDB resource"),
+        restart: "change an annotation in spec.podMetadata of {}",
+    },
+    Operator {
+        title: "RabbitMQ cluster operator",
+        volumes: "spec.persistence",
+        resource: ("rabbitmq.com", "RabbitmqCluster"),
+        labels: None,
+        instead: "spec.replicas of {}",
+        only_grows: true,
+        switch: None,
+        restart: "run `kubectl rollout restart` on the StatefulSet of {}",
+    },
+    Operator {
+        title: "CockroachDB operator",
+        volumes: "spec.dataStore.pvc",
+        resource: ("crdb.cockroachlabs.com", "CrdbCluster"),
+        labels: None,
+        instead: "spec.nodes of {}",
+        only_grows: false,
+        switch: None,
+        restart: "annotate {} with crdb.io/restarttype=Rolling",
+    },
+];
+
+/// Operators that run pods without a StatefulSet: title, label of the pods with the cluster's name, and the command to
+/// use instead of this plugin.
+pub const PODS_ONLY_OPERATORS: [(&str, &str, &str); 2] = [
+    ("CloudNativePG", "cnpg.io/cluster", "cnpg status {} -n {}"),
+    ("Strimzi", "strimzi.io/cluster", "get kafka {} -n {}"),
+];
+
+/// The clusters among these pods that run without a StatefulSet, each with the command to use. `name` selects one.
+pub fn pods_only_operator_hints(pods: &[Pod], name: Option<&str>) -> Vec<String> {
+    let mut hints = BTreeSet::new();
+    for (title, label, command) in PODS_ONLY_OPERATORS {
+        let clusters = pods.iter().filter_map(|pod| Some((pod.meta.labels.get(label)?, &pod.meta.namespace)));
+        for (cluster, namespace) in clusters.filter(|(cluster, _)| name.is_none_or(|name| name == *cluster)) {
+            hints.insert(format!(
+                "{title} runs {cluster} without a StatefulSet: `{}`",
+                kubectl(command, &[cluster, namespace])
+            ));
+        }
+    }
+    hints.into_iter().collect()
+}
+
+/// Finds the operator by the controlling owner, else by labels that only the operator sets.
+pub(super) fn of(meta: &Meta) -> Option<Owner> {
+    by_owner(meta).or_else(|| by_labels(meta))
+}
+
+fn by_owner(meta: &Meta) -> Option<Owner> {
+    let owner = meta.controller()?;
+    let group = owner.api_version.split('/').next().unwrap_or_default();
+    let by = format!("owner {} {}", owner.kind, owner.name);
+    let known = OPERATORS.iter().find(|operator| operator.resource == (group, owner.kind.as_str()));
+    Some(known.map_or_else(
+        || Owner {
+            title: format!("{} {}", owner.kind, owner.name),
+            by: by.clone(),
+            instead: Some(format!("{}/{}", owner.kind.to_lowercase(), owner.name)),
+            switch: Some(format!("use the switchover of {}", owner.kind)),
+            reverts: true,
+            ..Owner::default()
+        },
+        |operator| operator.to_owner(by.clone(), Some(&owner.name)),
+    ))
+}
+
+fn by_labels(meta: &Meta) -> Option<Owner> {
+    OPERATORS.iter().find_map(|operator| {
+        let (marker, named_by) = operator.labels?;
+        let by = find_label(&meta.labels, marker)?;
+        Some(operator.to_owner(format!("label {by}"), meta.labels.get(named_by)))
+    })
+}
+
+/// The label as `KEY=VALUE` if it exists and has the required value.
+fn find_label(labels: &BTreeMap<String, String>, marker: &str) -> Option<String> {
+    let (key, required) = marker.split_once('=').map_or((marker, None), |(key, value)| (key, Some(value)));
+    let value = labels.get(key).filter(|value| required.is_none_or(|required| required == *value))?;
+    Some(format!("{key}={value}"))
+}
+
+impl Operator {
+    fn to_owner(&self, by: String, name: Option<&String>) -> Owner {
+        let resource = name.map(|name| format!("{}/{name}", self.resource.1.to_lowercase()));
+        Owner {
+            title: self.title.to_owned(),
+            by,
+            restart: resource.as_ref().map(|resource| self.restart.replace("{}", resource)),
+            volumes: resource.as_ref().map(|resource| format!("{} of {resource}", self.volumes)),
+            instead: resource.map(|resource| self.instead.replace("{}", &resource)),
+            only_grows: self.only_grows,
+            switch: self.switch.map(str::to_owned),
+            reverts: true,
+            is_gitops: false,
+        }
+    }
+}

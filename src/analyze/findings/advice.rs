@@ -1,0 +1,481 @@
+//! Adds to each finding what its evidence means and what to do, from the tables `symptoms.yaml` and `remedies.yaml`.
+
+use std::sync::LazyLock;
+
+use itertools::Itertools;
+use serde::Deserialize;
+use strum::VariantArray;
+
+use super::storage::claims;
+use super::workload::nodes;
+use crate::analyze::facts::context::{ClaimContext, DatabaseContext, OrdinalContext, SetContext};
+use crate::analyze::facts::leadership::is_receiving;
+use crate::analyze::facts::{revisions, role_reset, state};
+use crate::model::{
+    Call, Change, Code, Command, Finding, Form, Known, NodeName, PodManagement, PodName, Remedy, Request, Role,
+    Severity, Subject, Topology, Variant, Verb,
+};
+use crate::{engine, phrase};
+
+/// Findings whose remedies start a member with the data that it had when it went down.
+const KEEP_MEMBER_DOWN: [Code; 8] = [
+    Code::PodMissing,
+    Code::PodPending,
+    Code::VolumeOnOtherNode,
+    Code::VolumeLabelDiffers,
+    Code::NodeNotReady,
+    Code::VolumeNotAttached,
+    Code::VolumeNodeCordoned,
+    Code::VolumeFull,
+];
+
+/// What comes before these remedies.
+const DEMOTE_FIRST: &str =
+    "first, if {pod} was the primary when it went down, make sure that it starts as a replica of {primary}";
+
+/// Messages of Kubernetes and of the engines, with their causes.
+static SYMPTOMS: LazyLock<Vec<Advice>> = LazyLock::new(|| parse(include_str!("symptoms.yaml")));
+
+/// What to do about each kind of finding, unless its rule or a symptom knows better.
+static REMEDIES: LazyLock<Vec<Advice>> = LazyLock::new(|| parse(include_str!("remedies.yaml")));
+
+/// The findings that quote a container or its server, to which a symptom applies unless it lists others.
+const WITH_OUTPUT: [Code; 3] = [Code::PodRestarting, Code::PodNotReady, Code::ProbeFailed];
+
+/// The cause if the scheduler has different reasons for different nodes.
+const SEVERAL_REASONS: &str = "fits on no node";
+
+/// A PVC that is older than its StatefulSet by more than this is from an earlier installation.
+const EARLIER_SECONDS: i64 = 60;
+
+/// A row of a table; `symptoms.yaml` describes the format.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Advice {
+    codes: Vec<Code>,
+    engines: Vec<String>,
+    texts: Vec<String>,
+    variant: Option<Variant>,
+    cause: Option<String>,
+    critical: bool,
+    common: bool,
+    cumulative: bool,
+    suspect: Option<Code>,
+    why: Option<String>,
+    options: Vec<Choice>,
+}
+
+/// An option in a table.
+#[derive(Deserialize)]
+#[serde(try_from = "String")]
+struct Choice {
+    action: String,
+    command: Option<Template>,
+    remark: Option<String>,
+}
+
+/// A command in a table. Only one that changes nothing can be written out.
+enum Template {
+    Read(Verb, String),
+    Change(Named),
+}
+
+/// The changes that the tables suggest.
+#[derive(Clone, Copy, strum::EnumString)]
+#[strum(serialize_all = "SCREAMING_SNAKE_CASE")]
+enum Named {
+    Failover,
+    Elect,
+    Repair,
+    Migrate,
+    Rebuild,
+    Resize,
+    DeletePod,
+    OutOfService,
+    RetainVolume,
+}
+
+impl TryFrom<String> for Choice {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        let Some((action, rest)) = text.split_once(" => ") else {
+            return Ok(Self { action: text, command: None, remark: None });
+        };
+        let (command, remark) = rest.split_once("; ").map_or((rest, None), |(command, remark)| (command, Some(remark)));
+        let read = |verb: &Verb| Some(Template::Read(*verb, command.strip_prefix(&format!("{verb} "))?.to_owned()));
+        let template = command.parse().ok().map(Template::Change).or_else(|| Verb::VARIANTS.iter().find_map(read));
+        let command = Some(template.ok_or_else(|| format!("`{command}` may change something, so it needs a name"))?);
+        Ok(Self { action: action.to_owned(), command, remark: remark.map(str::to_owned) })
+    }
+}
+
+#[expect(clippy::expect_used, reason = "the tables are part of the program, and a test parses them")]
+fn parse(table: &str) -> Vec<Advice> {
+    serde_saphyr::from_str(table).expect("the table is valid")
+}
+
+impl Advice {
+    fn is_for(&self, engine: &str, code: Code) -> bool {
+        let codes = if self.codes.is_empty() { &WITH_OUTPUT[..] } else { &self.codes };
+        codes.contains(&code) && (self.engines.is_empty() || self.engines.iter().any(|name| name == engine))
+    }
+
+    /// Whether a finding has its variant, or one of its texts in the evidence, which is in lower case. A row without both fits all.
+    fn fits(&self, variant: Option<Variant>, evidence: &str) -> bool {
+        self.variant.map_or(self.texts.is_empty(), |own| variant == Some(own))
+            || self.texts.iter().any(|text| evidence.contains(text))
+    }
+}
+
+/// How much a message in a log explains.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Relevance {
+    /// Clients cause it, too, so it counts only at the end of the log.
+    LastLines,
+    /// It explains why the process has ended.
+    Anywhere,
+    /// It also explains why a probe fails.
+    Critical,
+}
+
+/// The texts to look for in the log of an engine, in lower case, the most specific first.
+pub(crate) fn log_texts(engine: &str) -> impl Iterator<Item = (&'static str, Relevance)> {
+    let rows = SYMPTOMS.iter().filter(move |row| row.codes.is_empty() && row.is_for(engine, Code::PodRestarting));
+    let (common, rare): (Vec<_>, Vec<_>) = rows.partition(|row| row.common);
+    rare.into_iter().chain(common).flat_map(|row| {
+        let relevance = match row {
+            Advice { common: true, .. } => Relevance::LastLines,
+            Advice { critical: true, .. } => Relevance::Critical,
+            _ => Relevance::Anywhere,
+        };
+        row.texts.iter().map(move |text| (text.as_str(), relevance))
+    })
+}
+
+/// Completes the findings of a StatefulSet.
+pub(crate) fn apply<'a>(
+    database: &DatabaseContext<'a>,
+    context: &SetContext<'a>,
+    engine: &str,
+    topology: &Topology,
+    findings: &mut [Finding],
+) {
+    for finding in findings {
+        let around = Surroundings::of(database, context, engine, topology, finding);
+        let (code, variant) = (finding.code, finding.variant);
+        let evidence = finding.evidence.as_deref().unwrap_or_default().to_ascii_lowercase();
+        let matches = |row: &&Advice| {
+            row.is_for(engine, code)
+                && row.fits(variant, &evidence)
+                && row.why.iter().all(|why| around.fill(why, str::to_owned).is_some())
+                && (row.options.is_empty() || row.options.iter().any(|option| around.remedy(option).is_some()))
+        };
+        let mut symptoms = SYMPTOMS.iter().filter(matches);
+        if let Some(symptom) = symptoms.next() {
+            around.add(symptom, finding);
+            for other in symptoms.filter(|other| symptom.cumulative && other.cumulative) {
+                name_cause(finding, SEVERAL_REASONS);
+                finding.options.extend(other.options.iter().filter_map(|option| around.remedy(option)));
+            }
+        }
+        if finding.next.is_none()
+            && finding.options.is_empty()
+            && let Some(remedy) = REMEDIES.iter().find(matches)
+        {
+            around.add(remedy, finding);
+        }
+        let may_return = |ordinal| role_reset::may_return_as_primary(database, around.set, topology, ordinal);
+        if KEEP_MEMBER_DOWN.contains(&code) && around.ordinal.is_some_and(may_return) {
+            finding.options.splice(..0, around.fill(DEMOTE_FIRST, checked).map(|action| Remedy::new(action, None)));
+        }
+    }
+}
+
+/// Replaces the symptom in the predicate by its cause. An engine has said it in its own words.
+fn name_cause(finding: &mut Finding, cause: &str) {
+    if matches!(finding.form, Form::Symptom | Form::Cause { .. }) {
+        finding.predicate = cause.replace("{its}", "its");
+        finding.form = Form::Cause { plural: cause.replace("{its}", "their") };
+    }
+}
+
+/// A name as it may be in a command.
+fn checked(name: &str) -> String {
+    phrase::command("{}", &[&name])
+}
+
+/// The objects around the subject of a finding.
+struct Surroundings<'s, 'a> {
+    set: &'s SetContext<'a>,
+    ordinal: Option<&'s OrdinalContext<'a>>,
+    engine: &'s str,
+    topology: &'s Topology,
+    /// The replicas of the database.
+    replicas: usize,
+    subject: Subject,
+    /// The engine's ID of a member without a pod.
+    member_id: Option<&'s String>,
+}
+
+impl<'s, 'a> Surroundings<'s, 'a> {
+    fn of(
+        database: &'s DatabaseContext<'a>,
+        context: &'s SetContext<'a>,
+        engine: &'s str,
+        topology: &'s Topology,
+        finding: &Finding,
+    ) -> Self {
+        let subject = finding.subject.clone();
+        let on_node = || {
+            let Subject::Node(name) = &subject else { return None };
+            context
+                .ordinals
+                .iter()
+                .find(|ordinal| context.node_of(ordinal).is_some_and(|node| node.meta.name == name.0))
+        };
+        let (set, ordinal) =
+            database.ordinal_about(&subject).map_or_else(|| (context, on_node()), |(set, one)| (set, Some(one)));
+        let member_id = finding.member.as_ref().and_then(|member| topology.member_ids.get(member));
+        Self { set, ordinal, engine, topology, replicas: database.replicas(), subject, member_id }
+    }
+
+    fn add(&self, advice: &Advice, finding: &mut Finding) {
+        if let Some(cause) = &advice.cause {
+            name_cause(finding, cause);
+        }
+        finding.suspect = advice.suspect.or(finding.suspect);
+        if advice.critical {
+            finding.severity = Severity::Critical;
+        }
+        if let Some(why) = advice.why.as_ref().and_then(|why| self.fill(why, str::to_owned)) {
+            finding.why = why;
+        }
+        let options: Vec<Remedy> = advice.options.iter().filter_map(|option| self.remedy(option)).collect();
+        if !options.is_empty() {
+            (finding.options, finding.next) = (options, None);
+        }
+    }
+
+    /// Builds an option; `None` if it does not apply to these objects.
+    fn remedy(&self, choice: &Choice) -> Option<Remedy> {
+        let command = match &choice.command {
+            None => None,
+            Some(Template::Read(verb, rest)) => Some(Call::Read(*verb, self.fill(rest, checked)?).into()),
+            Some(Template::Change(Named::Rebuild)) if !self.may_rebuild() => None,
+            Some(Template::Change(name)) => Some(self.command(*name)?),
+        };
+        let remedy = Remedy::new(self.fill(&choice.action, checked)?, command);
+        Some(choice.remark.as_deref().into_iter().fold(remedy, Remedy::remark))
+    }
+
+    /// `None` if it does not apply to these objects.
+    fn command(&self, name: Named) -> Option<Command> {
+        let (set, database) = (self.set, self.set.workload.database_name().into());
+        let pod = || self.ordinal.map(|ordinal| ordinal.name.clone());
+        Some(match name {
+            Named::Failover => set.plugin(self.needs_failover().then_some(Request::Failover(database))?),
+            Named::Elect => set.plugin(self.are_roles_known().then_some(Request::Promote { database, to: None })?),
+            Named::Repair => set.plugin(Request::Promote { database, to: Some(self.primary()?.clone()) }),
+            Named::Migrate => set.plugin(Request::Migrate(pod()?)),
+            Named::Rebuild => set.plugin(Request::Rebuild(pod()?)),
+            Named::Resize => self.resize_command()?,
+            Named::DeletePod => set.change(Change::DeletePod(pod()?)),
+            Named::OutOfService => set.change(Change::MarkOutOfService(self.subject.name().into())),
+            Named::RetainVolume => set.change(Change::RetainVolume(self.pvc()?.claim?.volume.clone()?)),
+        })
+    }
+
+    /// With a local volume, even a refusal of `rebuild` is useful: it names the engine's own way.
+    fn may_rebuild(&self) -> bool {
+        self.ordinal.is_some_and(|ordinal| {
+            self.has_other_copy(ordinal) && engine::by_name(self.engine).is_some_and(engine::is_rebuild_verified)
+                || ordinal.pinned_to().is_some()
+        })
+    }
+
+    /// The primary, if there is only one.
+    fn primary(&self) -> Option<&'s PodName> {
+        self.topology.primaries().exactly_one().ok().map(|member| &member.pod)
+    }
+
+    /// Whether a replica could replace a failed primary. If one still receives changes, a primary is probably running.
+    fn needs_failover(&self) -> bool {
+        let members = &self.topology.members;
+        engine::by_name(self.engine).is_some_and(|engine| engine.promoter.is_some())
+            && !self.are_roles_known()
+            && members.iter().all(|member| member.obstacle.is_none())
+            && members.iter().any(|member| member.role == Known::Value(Role::Replica))
+            && !members.iter().any(is_receiving)
+    }
+
+    /// Whether every ordinal has a member that reports its role.
+    fn are_roles_known(&self) -> bool {
+        self.topology.members.iter().filter(|member| member.role.value().is_some()).count() >= self.replicas
+    }
+
+    /// Replaces each `{word}`; `None` if one has no value.
+    fn fill(&self, template: &str, format: impl Fn(&str) -> String) -> Option<String> {
+        let (mut filled, mut rest) = (String::new(), template);
+        while let Some((before, word, after)) = next_placeholder(rest) {
+            filled.extend([before, &format(&self.value(word)?)]);
+            rest = after;
+        }
+        Some(filled + rest)
+    }
+
+    /// The PVC that the finding is about, or else the first one of its member.
+    fn pvc(&self) -> Option<&'s ClaimContext<'a>> {
+        let claims = &self.ordinal?.claims;
+        claims.iter().find(|pvc| pvc.is(&self.subject)).or(claims.first())
+    }
+
+    /// The command that makes the volume larger by half.
+    fn resize_command(&self) -> Option<Command> {
+        // Another disk is the full one if this volume is half empty, and does not grow.
+        let pvc = self.pvc().filter(|pvc| {
+            pvc.usage
+                .is_none_or(|usage| usage.used_bytes >= usage.capacity_bytes / 2 || usage.seconds_until_full.is_some())
+        })?;
+        let capacity = pvc.claim.filter(|claim| claim.requested_bytes <= claim.capacity_bytes)?.capacity_bytes?;
+        let others = self
+            .set
+            .desired_ordinals()
+            .flat_map(|ordinal| &ordinal.claims)
+            .filter(|other| other.template == pvc.template);
+        let bytes = others
+            .filter_map(|other| other.claim?.capacity_bytes)
+            .fold(capacity.saturating_mul(3).div_ceil(2 << 30) << 30, u64::max);
+        Some(claims::resize_command(self.set, pvc.template?, bytes))
+    }
+
+    fn value(&self, word: &str) -> Option<String> {
+        let (set, workload) = (self.set, self.set.workload);
+        let pvc = || self.pvc();
+        Some(match word {
+            "name" => self.subject.name().to_owned(),
+            "ns" => set.namespace().to_owned(),
+            "set" => workload.meta.name.clone(),
+            "database" => workload.database_name().to_owned(),
+            "pod" => self.ordinal?.name.to_string(),
+            "logs" => {
+                let pod = self.ordinal?.pod?;
+                let crashed = state::crash_looping_container(pod, set.index.now()).map(|state| state.name.clone());
+                crashed.or_else(|| engine::container(engine::by_name(self.engine)?, workload, pod, None))?.0
+            }
+            "crashed" => state::crash_looping_container(self.ordinal?.pod?, set.index.now())?.name.to_string(),
+            "pvc" => pvc()?.name.to_string(),
+            "pv" => pvc()?.claim?.volume.as_ref()?.to_string(),
+            "node" => self.ordinal?.pod?.node.as_ref().map(NodeName::as_str).or(self.ordinal?.pinned_to())?.to_owned(),
+            "pinned" => self.ordinal?.pinned_to()?.to_owned(),
+            "unpinned" => self.ordinal.filter(|ordinal| ordinal.pinned_to().is_none())?.name.to_string(),
+            "replica" => self.ordinal.filter(|ordinal| self.has_other_copy(ordinal))?.name.to_string(),
+            "primary" => self.primary()?.to_string(),
+            "older" => {
+                let seconds = workload.meta.created?.duration_since(pvc()?.claim?.meta.created?).as_secs();
+                (seconds > EARLIER_SECONDS).then(|| phrase::duration(seconds))?
+            }
+            "alive" => self.ordinal.filter(|ordinal| self.takes_part_in_replication(ordinal))?.name.to_string(),
+            "corrected" => self.ordinal.filter(|ordinal| revisions::is_left_behind(set, ordinal))?.name.to_string(),
+            "held" => {
+                let is_ordered = workload.pod_management == PodManagement::OrderedReady;
+                set.desired_ordinals().find(|ordinal| is_ordered && ordinal.pod.is_none())?.name.to_string()
+            }
+            "original" => self.ordinal.filter(|ordinal| has_oldest_claim(set, ordinal))?.name.to_string(),
+            "most" => nodes::most_down(set)?,
+            "id" => self.member_id?.clone(),
+            _ => return None,
+        })
+    }
+
+    /// Whether a member is seen to run: it responds, it receives changes, or only it can be the source of those that others receive.
+    fn takes_part_in_replication(&self, ordinal: &OrdinalContext<'_>) -> bool {
+        let members = &self.topology.members;
+        let are_replicas =
+            members.iter().all(|member| member.pod == ordinal.name || member.role == Known::Value(Role::Replica));
+        self.topology.member(&ordinal.name).is_some_and(|own| own.role.value().is_some() || is_receiving(own))
+            || self.topology.finding_about(&ordinal.name, Code::StalePrimary).is_some()
+            || are_replicas && self.topology.upstream.is_none() && members.iter().any(is_receiving)
+    }
+
+    /// Whether another member is the only primary, or there are peers that serve.
+    fn has_other_copy(&self, ordinal: &OrdinalContext<'_>) -> bool {
+        let others = self.topology.members.iter().filter(|member| member.pod != ordinal.name);
+        self.topology.primaries().count() <= 1
+            && others.filter_map(|member| member.role.value()).any(|role| matches!(role, Role::Primary | Role::Peer))
+    }
+}
+
+/// Whether the PVC of an ordinal is clearly older than those of all others.
+fn has_oldest_claim(set: &SetContext<'_>, own: &OrdinalContext<'_>) -> bool {
+    let others = set.ordinals.iter().filter(|other| other.name != own.name);
+    own.first_claim().is_some_and(|claim| claim.predates(others.filter_map(OrdinalContext::first_claim)))
+}
+
+/// Splits a text at its first `{word}`. Other braces are those of JSON.
+fn next_placeholder(text: &str) -> Option<(&str, &str, &str)> {
+    text.match_indices('{').find_map(|(at, _)| {
+        let (word, after) = text[at + 1..].split_once('}')?;
+        (!word.is_empty() && word.bytes().all(|letter| letter.is_ascii_lowercase())).then(|| (&text[..at], word, after))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WORDS: &str = "name ns set database pod logs crashed pvc pv node pinned unpinned replica primary older alive corrected held original most id";
+
+    /// The texts of an option in which words are replaced.
+    fn templates(choice: &Choice) -> Vec<&str> {
+        match &choice.command {
+            Some(Template::Read(_, rest)) => vec![&choice.action, rest],
+            Some(Template::Change(_)) | None => vec![&choice.action],
+        }
+    }
+
+    #[test]
+    fn a_table_cannot_have_a_change_with_an_unknown_effect() {
+        let is_valid = |command: &str| Choice::try_from(format!("do it => {command}")).is_ok();
+        assert!(["get pods -n {ns}", "stateful status -A", "DELETE_POD; its PVCs are kept"].into_iter().all(is_valid));
+        assert!(
+            !["delete namespace shop", "drain {node}", "stateful scale-down {set}", "DRAIN"].into_iter().any(is_valid)
+        );
+    }
+
+    #[test]
+    fn the_tables_use_only_known_placeholders_and_engines() {
+        for row in SYMPTOMS.iter().chain(&*REMEDIES) {
+            assert!(row.engines.iter().all(|name| engine::by_name(name).is_some()), "{:?}", row.engines);
+            assert!(row.texts.iter().all(|text| *text == text.to_ascii_lowercase()), "{:?}", row.texts);
+            assert!(row.cause.iter().all(|cause| !cause.replace("{its}", "").contains([':', '{'])), "{:?}", row.cause);
+            for mut rest in row.options.iter().flat_map(templates).chain(row.why.as_deref()) {
+                while let Some((_, word, after)) = next_placeholder(rest) {
+                    assert!(WORDS.split(' ').any(|known| known == word), "{word}");
+                    rest = after;
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn every_kind_of_finding_has_a_remedy_that_always_applies() {
+        let is_unconditional = |option: &Choice| {
+            let known = ["{name}", "{ns}", "{set}", "{database}"]
+                .iter()
+                .fold(templates(option).concat(), |text, word| text.replace(word, ""));
+            // The text of a rebuild is shown without its command, too.
+            let needs_command =
+                matches!(option.command, Some(Template::Change(name)) if !matches!(name, Named::Rebuild));
+            next_placeholder(&known).is_none() && !needs_command
+        };
+        let has_remedy = |code: &&Code| {
+            let mut rows =
+                REMEDIES.iter().filter(|row| row.engines.is_empty() && row.fits(None, "") && row.codes.contains(code));
+            rows.any(|row| row.options.iter().any(is_unconditional))
+        };
+        let without: Vec<&Code> = Code::VARIANTS.iter().filter(|code| !has_remedy(code)).collect();
+        // It is only information.
+        assert_eq!(without, [&Code::OwnedByOperator]);
+    }
+}

@@ -1,0 +1,8 @@
+//! Findings about what the members report: roles, replication, membership.
+
+pub(crate) mod empty_primary;
+pub(crate) mod replication;
+pub(crate) mod responses;
+pub(crate) mod scaled_away;
+pub(crate) mod slots;
+pub(crate) mod writes;

@@ -1,0 +1,134 @@
+//! Members that could not be queried, do not respond, or run without serving.
+
+use std::collections::BTreeMap;
+
+use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext};
+use crate::analyze::facts::state::STARTUP_GRACE_SECONDS;
+use crate::analyze::names;
+use crate::model::{
+    Answer, Code, Finding, Known, Member, Node, Obstacle, Recognised, Resource, Role, Severity, Subject, Topology,
+};
+use crate::{engine, phrase};
+
+/// Findings about a database because of which members do not serve.
+const EXPLAIN_IDLE_MEMBERS: [Code; 4] =
+    [Code::NoPrimary, Code::MemberNotServing, Code::MembersChanging, Code::UnfinishedRun];
+
+/// The states in which a member copies the data: of Redis, Group Replication and MongoDB.
+const SYNCING: [&str; 3] = ["syncing", "recovering", "STARTUP2"];
+
+/// In an older pod, a sync may be failing again and again.
+const FIRST_SYNC_SECONDS: i64 = 30 * 60;
+
+/// The note for a new pod that copies the data.
+pub(crate) fn first_sync(
+    context: &SetContext<'_>,
+    ordinal: Option<&OrdinalContext<'_>>,
+    member: &Member,
+) -> Option<Finding> {
+    let state = state_of(member).filter(|state| SYNCING.contains(state))?;
+    context.index.seconds_since(ordinal?.pod?.meta.created).filter(|age| *age < FIRST_SYNC_SECONDS)?;
+    Some(Finding::new(Severity::Note, Code::MembersChanging, &member.pod, "is catching up").evidence(state))
+}
+
+fn state_of(member: &Member) -> Option<&str> {
+    member.shown_as.as_deref().or(member.replication.as_deref())
+}
+
+/// Reports members that run without serving, unless a finding explains that: their readiness probes often pass.
+pub(crate) fn find_idle(context: &SetContext<'_>, topology: &Topology, findings: &mut Vec<Finding>) {
+    let is_idle = |member: &&Member| member.role == Known::Value(Role::Detached);
+    let severity =
+        if topology.members.iter().all(|one| is_idle(&one)) { Severity::Critical } else { Severity::Warning };
+    for member in topology.members.iter().filter(is_idle).filter(|member| member.stores_data != Known::Value(false)) {
+        let explains = |finding: &Finding| {
+            finding.subject.is_pod(&member.pod) && finding.code != Code::PodNotReady
+                || EXPLAIN_IDLE_MEMBERS.contains(&finding.code) && !matches!(finding.subject, Subject::Pod(_))
+        };
+        if context.ordinal_of(&member.pod).is_some_and(|ordinal| ordinal.wanted) && !findings.iter().any(explains) {
+            let state = state_of(member).unwrap_or("it is neither the primary nor a replica");
+            let finding =
+                Finding::new(severity, Code::MemberNotServing, &member.pod, "runs without serving").evidence(state);
+            let note = first_sync(context, context.ordinal_of(&member.pod), member);
+            findings.push(note.unwrap_or_else(|| finding.why("it is no copy of the current data")));
+        }
+    }
+}
+
+/// Reports members that did not respond or reported only a part of their status.
+pub(crate) fn find_unresponsive(
+    context: &SetContext<'_>,
+    recognised: &Recognised,
+    topology: &Topology,
+    findings: &mut Vec<Finding>,
+) {
+    if !engine::needs_probes(context.workload, recognised) {
+        return;
+    }
+    // A member on a failed node has a finding about its pod already.
+    let reachable = |ordinal: &&OrdinalContext<'_>| ordinal.node.is_none_or(Node::is_ready);
+    for entry in context.ordinals.iter().filter(|entry| entry.is_running()).filter(reachable) {
+        let (Some(pod), Some(member)) = (entry.pod, topology.member(&entry.name)) else { continue };
+        let mut outputs = context.index.outputs(pod).peekable();
+        // If no member was queried, that is one finding: see `gaps`.
+        if outputs.peek().is_none() && !context.index.has_read(Resource::Probes) {
+            continue;
+        }
+        if member.obstacle.is_some() {
+            continue;
+        }
+        let failed = outputs.find_map(|output| match &output.answer {
+            Answer::Failed(why) => Some(why.as_str()),
+            Answer::Ended { .. } => None,
+        });
+        let age = context.index.seconds_since(entry.first_claim().and_then(|claim| claim.meta.created));
+        let is_first_start =
+            !entry.is_ready() && pod.restarts() == 0 && age.is_some_and(|age| age < STARTUP_GRACE_SECONDS);
+        let (severity, what, reason) = match (&member.role, failed) {
+            (Known::Unknown(_), _) if is_first_start => (Severity::Note, "is starting", "the role is not known yet"),
+            (Known::Unknown(why), failed) => (Severity::Warning, "has an unknown role", failed.unwrap_or(why)),
+            (Known::Value(_), Some(failed)) => (Severity::Note, "has an incomplete status", failed),
+            (Known::Value(_), None) => continue,
+        };
+        let finding = Finding::new(severity, Code::ProbeFailed, &entry.name, what).evidence(phrase::clause(reason));
+        findings.push(finding.why("unknown counts as unsafe"));
+    }
+}
+
+/// Reports the servers that could not be queried, once for each obstacle. They are not known to be broken, so this is only a note.
+pub(crate) fn find_unqueried(
+    database: &DatabaseContext<'_>,
+    recognised: &Recognised,
+    topology: &Topology,
+    findings: &mut Vec<Finding>,
+) {
+    let mut pods: BTreeMap<&Obstacle, Vec<String>> = BTreeMap::new();
+    for (obstacle, member) in topology.members.iter().filter_map(|member| Some((member.obstacle.as_ref()?, member))) {
+        pods.entry(obstacle).or_default().push(member.pod.to_string());
+    }
+    for (obstacle, pods) in pods {
+        let unknown = match pods.as_slice() {
+            all if all.len() == topology.members.len() => "roles".to_owned(),
+            [one] => format!("role of {one}"),
+            several => format!("roles of {}", names::list(several)),
+        };
+        let (code, what, why) = match obstacle {
+            Obstacle::NoCredentials(container) => (
+                Code::CredentialsMissing,
+                format!("no credentials for {} in container {container}", recognised.title),
+                "the server requires a login",
+            ),
+            Obstacle::NoProgram { .. } => {
+                (Code::NotRead, obstacle.to_string(), "the query needs it, and the server may be well")
+            }
+            Obstacle::Forbidden => (
+                Code::NotRead,
+                "missing permission to create pods/exec".to_owned(),
+                "the servers are queried inside their pods, and may be well",
+            ),
+        };
+        let subject = Subject::Unread(database.first().workload.database_name().to_owned());
+        let finding = Finding::sentence(Severity::Note, code, subject, what).evidence(format!("{unknown} unknown"));
+        findings.push(finding.why(format!("{why}; unknown counts as unsafe, so changes are refused")));
+    }
+}

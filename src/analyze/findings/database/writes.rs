@@ -1,0 +1,270 @@
+//! Services and labels that send writes to another member than the primary.
+
+use std::collections::BTreeSet;
+
+use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext};
+use crate::analyze::facts::index::selects_labels;
+use crate::analyze::facts::role_reset;
+use crate::model::{
+    Change, Code, Command, Finding, Role, Service, Severity, Subject, Topology, Verb, WRITES_ANNOTATION,
+};
+
+/// The label by which a Service can select a single pod.
+pub(crate) const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
+
+/// Values of a role label that mean the primary.
+const PRIMARY_ROLES: [&str; 3] = ["primary", "master", "leader"];
+
+/// Words in the name of a Service that suggest writes.
+const WRITE_WORDS: [&str; 7] = ["rw", "primary", "master", "leader", "main", "write", "writer"];
+
+/// Values of a role label that mean a replica.
+const REPLICA_ROLES: [&str; 6] = ["replica", "replicas", "read", "secondary", "standby", "slave"];
+
+pub(crate) fn find(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    engine: &str,
+    topology: &Topology,
+    findings: &mut Vec<Finding>,
+) {
+    // The Services of a standby cluster wait for its promotion.
+    // With circular replication, a replica accepts the writes.
+    if topology.upstream.is_some()
+        || topology.findings.iter().any(|one| one.code == Code::NoPrimary && one.severity == Severity::Warning)
+    {
+        return;
+    }
+    let mut primaries = topology.primaries();
+    let primary = primaries.next().filter(|_| primaries.next().is_none()).map(|member| member.pod.as_str());
+    // Such a primary may lack the data that clients need.
+    let is_doubtful =
+        topology.has_several_clusters() || topology.findings.iter().any(|one| one.code == Code::PrimaryBehind);
+    let primary = primary.filter(|_| !is_doubtful);
+    // A promotion moves the Service first.
+    if let Some(primary) = primary.filter(|_| !context.has_run()) {
+        findings.extend(
+            find_former_primary(database, context, topology, primary).or_else(|| find_unrouted(context, primary)),
+        );
+    } else if let Some(primary) = primary.filter(|_| !context.has_active_run()) {
+        findings.extend(find_unrouted(context, primary));
+    }
+    let has_led_to_primary = |service: &Service, replica: &OrdinalContext<'_>| {
+        primary.is_some_and(|primary| was_route(database, context, service, replica, primary))
+            && topology.has_manual_roles()
+    };
+    let mut services = BTreeSet::new();
+    for ordinal in replicas(context, topology) {
+        let labels = context.labels_of(ordinal);
+        let misrouted: Vec<&Service> = context
+            .index
+            .services_selecting(context.namespace(), labels)
+            .into_iter()
+            .filter(|service| is_for_writes(service) || has_led_to_primary(service, ordinal))
+            .collect();
+        for service in &misrouted {
+            if services.insert(&service.meta.name) {
+                let why = if engine == "mariadb" {
+                    "its clients cannot write, except privileged users, whose writes do not reach the primary"
+                } else {
+                    "its clients cannot write"
+                };
+                findings.push(misrouted_finding(context, ordinal, service, primary).why(why));
+            }
+        }
+        let label = labels.iter().find(|(key, value)| is_primary_label(key, value));
+        if let Some((key, value)) = label.filter(|_| misrouted.is_empty()) {
+            findings.push(
+                Finding::new(
+                    Severity::Critical,
+                    Code::WritesToReplica,
+                    &ordinal.name,
+                    format!("is labelled {key}={value} despite being a replica"),
+                )
+                .why("clients that select the primary by this label send writes to a read-only member"),
+            );
+        }
+    }
+}
+
+/// Whether a Service that selects a replica was made for the primary: it leads to the first ordinal of a StatefulSet and to no other
+/// member, and the present primary has no such Service, or only this one is named for writes.
+fn was_route(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    service: &Service,
+    replica: &OrdinalContext<'_>,
+    primary: &str,
+) -> bool {
+    let leads_only_to = |service: &Service, pod: &str| {
+        let members =
+            database.sets.iter().flat_map(|set| set.desired_ordinals().map(move |one| (one, set.labels_of(one))));
+        members.filter(|(_, labels)| selects_labels(service, labels)).map(|(one, _)| one.name.as_str()).eq([pod])
+    };
+    if replica.ordinal != context.workload.first_ordinal
+        || is_named_for_reads(service)
+        || !leads_only_to(service, replica.name.as_str())
+    {
+        return false;
+    }
+    let mut routes =
+        context.index.services_in(context.namespace()).iter().filter(|other| leads_only_to(other, primary));
+    routes.all(|route| has_word(service, &WRITE_WORDS) && !has_word(route, &WRITE_WORDS) && !is_for_writes(route))
+}
+
+/// Finds a member that is down and still selected for writes, as after a manual failover.
+fn find_former_primary(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    topology: &Topology,
+    primary: &str,
+) -> Option<Finding> {
+    let present = database.ordinal_of(&primary.into())?;
+    let selects_former = |service: &&Service| {
+        let is_missed = || present.pod.is_some_and(|pod| !selects_labels(service, &pod.meta.labels));
+        let by_label = || is_missed() && topology.has_manual_roles();
+        is_for_writes(service) && (service.selector.contains_key(POD_NAME_LABEL) || by_label())
+    };
+    let down = || context.desired_ordinals().filter(|ordinal| !ordinal.is_ready() && !topology.has_role(&ordinal.name));
+    let selected = down().find_map(|ordinal| {
+        let services = context.index.services_selecting(context.namespace(), context.labels_of(ordinal));
+        Some((ordinal, services.into_iter().find(selects_former)?))
+    });
+    let is_first = |one: &&OrdinalContext<'_>| {
+        one.ordinal == context.workload.first_ordinal
+            && context.ordinal_of(&present.name).is_some()
+            && topology.has_manual_roles()
+    };
+    let former = selected.map(|(former, _)| former).or_else(|| down().find(is_first))?;
+    let pod = former.name.as_str();
+    if let Some(evidence) = role_reset::emptiness(database, topology, topology.member(&present.name)?, former) {
+        let predicate = "is a primary that may have started empty";
+        let finding = Finding::new(Severity::Critical, Code::SeparateCluster, Subject::Pod(primary.into()), predicate)
+            .evidence(evidence);
+        let action = format!(
+            "keep clients away from {primary}, bring {pod} back, and compare their data before you re-clone either"
+        );
+        return Some(finding.why(format!("{pod} may have the only copy of the data")).option(action, None));
+    }
+    let (_, service) = selected?;
+    let name = service.meta.name.as_str();
+    let predicate = "may be the former primary";
+    let evidence = format!("service/{name} selects it, but the primary is {primary}");
+    let command = service.selector.contains_key(POD_NAME_LABEL).then(|| select(context, service, primary));
+    Some(
+        Finding::new(Severity::Critical, Code::FormerPrimary, Subject::Pod(pod.into()), predicate)
+            .evidence(evidence)
+            .why("clients cannot write; if it starts with its old data, it is a second primary and gets their writes")
+            .option(format!("if {primary} was promoted on purpose, send the clients there"), command)
+            .option(format!("in that case, make {pod} a replica of {primary} before it starts, or re-clone it"), None),
+    )
+}
+
+/// Finds a Service for writes that belongs to this StatefulSet, and selects no ready pod.
+fn find_unrouted(context: &SetContext<'_>, primary: &str) -> Option<Finding> {
+    let labels = &context.index.pod(context.namespace(), primary).filter(|pod| pod.is_ready())?.meta.labels;
+    let template = &context.workload.template.labels;
+    let is_role = |key: &String| is_role_key(key) && !template.contains_key(key);
+    let is_own = |Service { selector, .. }: &Service| {
+        let by_labels = || {
+            selector.len() > 1 && selector.iter().all(|(key, value)| is_role(key) || template.get(key) == Some(value))
+        };
+        selector.get(POD_NAME_LABEL).map_or_else(by_labels, |pod| context.workload.ordinal_of(pod).is_some())
+    };
+    let is_unrouted = |service: &&Service| {
+        let mut ready = context.index.pods_in(context.namespace()).iter().filter(|pod| pod.is_ready());
+        is_for_writes(service) && is_own(service) && !ready.any(|pod| selects_labels(service, &pod.meta.labels))
+    };
+    let service = context.index.services_in(context.namespace()).iter().find(is_unrouted)?;
+    let name = service.meta.name.as_str();
+    let (key, value) = service.selector.iter().find(|(key, value)| labels.get(*key) != Some(value))?;
+    let predicate = "selects no ready pod";
+    let evidence = format!("the primary, {primary}, lacks the label {key}={value}");
+    let finding = Finding::new(Severity::Critical, Code::WritesUnrouted, Subject::Service(name.to_owned()), predicate)
+        .evidence(evidence)
+        .why("its clients cannot connect");
+    let selected = service.selector.get(POD_NAME_LABEL);
+    let removed = selected.filter(|pod| context.ordinal_of(&pod.as_str().into()).is_none_or(|one| !one.wanted));
+    let compare = removed.map(|pod| {
+        format!("{pod} was removed by a scale-down: keep its PVC, which may have newer data than {primary}")
+    });
+    let finding = compare.into_iter().fold(finding, |finding, action| finding.option(action, None));
+    Some(if selected.is_some() {
+        finding.option(
+            format!("if {primary} has the right data, send the clients there"),
+            select(context, service, primary),
+        )
+    } else {
+        finding
+    })
+}
+
+/// The command that points a Service to a pod: it corrects each label of the selector that the pod does not have.
+fn select(context: &SetContext<'_>, service: &Service, pod: &str) -> Command {
+    let labels = context.index.pod(context.namespace(), pod).map(|pod| &pod.meta.labels);
+    let own = |key: &String| if key == POD_NAME_LABEL { Some(pod) } else { labels?.get(key).map(String::as_str) };
+    let differing = service.selector.iter().filter(|(key, value)| own(key) != Some(value));
+    let labels = differing.map(|(key, _)| (key.clone(), own(key).map(str::to_owned))).collect();
+    context.change(Change::Select { service: service.meta.name.clone(), labels })
+}
+
+fn replicas<'s, 'a>(
+    context: &'s SetContext<'a>,
+    topology: &'s Topology,
+) -> impl Iterator<Item = &'s OrdinalContext<'a>> {
+    let members = topology.members.iter().filter(|member| match member.role.value() {
+        Some(Role::Detached) => topology.primaries().next().is_some(),
+        role => role == Some(&Role::Replica),
+    });
+    members.filter_map(|member| context.ordinal_of(&member.pod)).filter(|ordinal| ordinal.pod.is_some())
+}
+
+fn misrouted_finding(
+    context: &SetContext<'_>,
+    ordinal: &OrdinalContext<'_>,
+    service: &Service,
+    primary: Option<&str>,
+) -> Finding {
+    let name = service.meta.name.as_str();
+    let predicate = format!("sends writes to {}, which is a replica", ordinal.name);
+    let finding = Finding::new(Severity::Critical, Code::WritesToReplica, Subject::Service(name.to_owned()), predicate);
+    match primary {
+        Some(primary) if service.selector.contains_key(POD_NAME_LABEL) => {
+            finding.next(select(context, service, primary))
+        }
+        _ => finding.next(context.read(Verb::Describe, "service {}", &[&name])),
+    }
+}
+
+/// Whether a Service is meant for writes: it selects the primary's label, or it selects one pod and is named or annotated
+/// accordingly.
+pub(crate) fn is_for_writes(service: &Service) -> bool {
+    let by_label = service.selector.iter().any(|(key, value)| is_primary_label(key, value));
+    let named = has_word(service, &PRIMARY_ROLES) || has_word(service, &["rw"]);
+    let annotated = service.meta.annotations.contains_key(WRITES_ANNOTATION);
+    by_label || ((named || annotated) && service.selector.contains_key(POD_NAME_LABEL))
+}
+
+/// Whether the name of a Service says that it is for replicas.
+pub(crate) fn is_named_for_reads(service: &Service) -> bool {
+    has_word(service, &REPLICA_ROLES) || has_word(service, &["ro", "reader", "readonly"])
+}
+
+fn has_word(service: &Service, words: &[&str]) -> bool {
+    service.meta.name.split('-').any(|word| words.contains(&word))
+}
+
+/// Whether a label marks the primary.
+pub(crate) fn is_primary_label(key: &str, value: &str) -> bool {
+    is_role_key(key) && PRIMARY_ROLES.contains(&value)
+}
+
+/// Whether a label marks a replica.
+pub(crate) fn is_replica_label(key: &str, value: &str) -> bool {
+    is_role_key(key) && REPLICA_ROLES.contains(&value)
+}
+
+fn is_role_key(key: &str) -> bool {
+    let last = key.rsplit('/').next().unwrap_or_default();
+    last == "role" || last == "component" || last.ends_with("-role")
+}

@@ -1,0 +1,72 @@
+//! What is wrong. A rule reports what it measures about one object; `advice` adds what that means and what to do, and `causes` links
+//! findings to those that explain them.
+
+mod advice;
+
+use super::facts::Facts;
+use super::facts::context::{DatabaseContext, SetContext};
+use super::facts::leadership::ReplicationState;
+use super::{Criteria, names};
+use crate::model::{Code, Finding, Severity, Subject, Topology};
+use database::{empty_primary, replication, responses, scaled_away, writes};
+use storage::{attachments, claims, orphans, policies, usage, volumes};
+use workload::{nodes, ordinals, pdbs, placement, pods, rollout, services};
+
+pub(super) mod causes;
+pub(super) mod database;
+pub(super) mod evidence;
+mod gaps;
+mod runs;
+mod storage;
+mod workload;
+
+/// Applies all rules to one StatefulSet. Some of them look at the findings of earlier ones.
+pub(super) fn find<'a>(
+    database: &DatabaseContext<'a>,
+    context: &SetContext<'a>,
+    Facts { head, orphaned_claims, .. }: &Facts,
+    topology: &Topology,
+    replication: &ReplicationState<'_>,
+    criteria: &Criteria,
+) -> Vec<Finding> {
+    let (recognised, engine) = (&head.engine, head.engine.engine.as_str());
+    let mut findings = Vec::new();
+    rollout::find_set(context, &mut findings);
+    rollout::find(context, &head.rollout, (engine, topology), &mut findings);
+    ordinals::find(context, &mut findings);
+    orphans::find(context, topology, orphaned_claims, &mut findings);
+    scaled_away::find(database, context, topology, orphaned_claims, &mut findings);
+    claims::find(context, &mut findings);
+    volumes::find(context, &mut findings);
+    attachments::find(context, &mut findings);
+    nodes::find(context, &mut findings);
+    usage::find(context, &mut findings);
+    pods::find(context, engine, &mut findings);
+    policies::find(context, &mut findings);
+    policies::find_data_without_claim(database, context, recognised, topology, &mut findings);
+    services::find(context, topology, &mut findings);
+    pdbs::find(context, &mut findings);
+    pdbs::find_controllers(context, topology, &mut findings);
+    placement::find(database, context, &mut findings);
+    replication::find(database, topology, replication, criteria, &mut findings);
+    responses::find_unresponsive(context, recognised, topology, &mut findings);
+    responses::find_unqueried(database, recognised, topology, &mut findings);
+    empty_primary::find(database, context, engine, topology, &mut findings);
+    writes::find(database, context, engine, topology, &mut findings);
+    runs::find(context, topology, &mut findings);
+    gaps::find(context, recognised, &mut findings);
+    responses::find_idle(context, topology, &mut findings);
+    advice::apply(database, context, engine, topology, &mut findings);
+    findings
+}
+
+/// The order of findings: causes before their consequences, then the most urgent first.
+pub(super) fn rank(is_cause: bool, severity: Severity, code: Code, subject: &Subject) -> impl Ord {
+    // Mending anything else first may give a second or an empty primary its clients, or discard data.
+    let can_wait =
+        !matches!(code, Code::StalePrimary | Code::FormerPrimary | Code::PrimaryRestartsEmpty | Code::ScaledAway);
+    // A resize continues only while all members run.
+    let urgency = (code.is_precaution(), can_wait, code == Code::ResizePending);
+    let kind = subject.nouns().map(|nouns| nouns.resource);
+    (!is_cause, severity, urgency, code, kind, names::natural_sort_key(subject.name()))
+}

@@ -1,0 +1,226 @@
+//! Unfinished runs, and the temporary changes of abandoned runs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::analyze::facts::context::{ClaimContext, OrdinalContext, SetContext};
+use crate::model::{
+    Change, Claim, Code, Command, Finding, HELPER_LABEL, PodManagement, PodName, RELOCATION_TAINT, Request, Resource,
+    RunState, Severity, Subject, Taint, Topology, Variant, Volume, copy_claim_name, fence_taint,
+    relocation_taint_value, retained_for,
+};
+
+const ABANDONED_COPY: &str = "is a copy from an abandoned migration";
+const KEEP_GATE: &str =
+    "delete the pods *-source and *-target, but keep *-gate: it fences the evicted primary until its `rebuild`";
+
+pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Vec<Finding>) {
+    let set = || context.workload.name();
+    find_pods_behind_fence(context, findings);
+    let Some(runs) = context.index.runs() else { return };
+    let mut states = Vec::new();
+    for run in runs.iter().filter(|run| run.workload == context.workload.meta.uid) {
+        states.push(run.state);
+        let finding = |severity, code, predicate| {
+            let variant = run.is_migration.then_some(Variant::Migration);
+            Finding::new(severity, code, context.workload, predicate).evidence(&run.summary).variant(variant)
+        };
+        let changes = if run.changes.is_empty() { "none".to_owned() } else { run.changes.join("; ") };
+        let stopped = |request: Request| {
+            let (severity, blocked) = match member_kept_down(context) {
+                Some(member) => (Severity::Critical, format!("{member} stays down until")),
+                None => (Severity::Warning, "no other change can start before".to_owned()),
+            };
+            finding(severity, Code::UnfinishedRun, "has an unfinished run")
+                .why(format!("{blocked} `{}`; changes still in effect: {changes}", request.name()))
+                .next(context.plugin(request))
+        };
+        findings.push(match run.state {
+            RunState::Running => finding(Severity::Note, Code::UnfinishedRun, "is being changed"),
+            RunState::NeedsResume => stopped(Request::Resume(set())),
+            RunState::NeedsUndo => stopped(Request::Undo(set())),
+            RunState::NeedsOverride { command } => {
+                finding(Severity::Critical, Code::UnfinishedRun, "has an unfinished run")
+                    .why("a PVC of the member was deleted meanwhile, and it has got a volume without its data")
+                    .option(
+                        format!("restart it with its data, and retain that volume (`{command}` needs an override)"),
+                        None,
+                    )
+            }
+            RunState::PrimaryEvicted => continue,
+            RunState::Abandoned { .. } => {
+                let to = topology.primaries().next().map(|primary| primary.pod.clone());
+                finding(Severity::Warning, Code::RunLeftover, "may have temporary settings")
+                    .why("a member that restarts may get another role")
+                    .next(context.plugin(Request::Promote { database: set(), to }))
+            }
+        });
+    }
+    // Taints and copies of an unfinished run are not reported: `resume` or `undo` removes them.
+    if !states.iter().any(|state| state.blocks_changes()) {
+        find_fences(context, topology, !states.contains(&RunState::Abandoned { needs_fence: false }), findings);
+        let is_replaced = states.contains(&RunState::PrimaryEvicted)
+            && topology.primaries().next().is_some()
+            && context.ordinals.iter().any(|ordinal| !ordinal.is_running());
+        find_copies(context, is_replaced, findings);
+        find_stale_volumes(context, is_replaced, findings);
+    }
+}
+
+/// A member that is not scheduled while a migration of its StatefulSet has tainted a node.
+fn member_kept_down<'c>(context: &'c SetContext<'_>) -> Option<&'c PodName> {
+    context.index.nodes().flat_map(|node| &node.taints).find(|taint| is_relocation_taint(context, taint))?;
+    let is_down =
+        |ordinal: &&OrdinalContext<'_>| ordinal.pod.is_none_or(|pod| pod.node.is_none() || pod.meta.deleting.is_some());
+    context.desired_ordinals().find(is_down).map(|ordinal| &ordinal.name)
+}
+
+fn is_relocation_taint(context: &SetContext<'_>, taint: &Taint) -> bool {
+    let meta = &context.workload.meta;
+    taint.key.starts_with(RELOCATION_TAINT) && taint.value == relocation_taint_value(&meta.namespace, &meta.name)
+}
+
+/// With `OrderedReady`, no pod is recreated while a lower ordinal is fenced, and the fence stays until the new primary responds.
+fn find_pods_behind_fence(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
+    if context.workload.pod_management != PodManagement::OrderedReady || !context.index.has_read(Resource::Pods) {
+        return;
+    }
+    let is_fenced = |ordinal: &&OrdinalContext<'_>| {
+        let key = fence_taint(&context.workload.meta.namespace, &ordinal.name);
+        context.index.nodes().flat_map(|node| &node.taints).any(|taint| taint.key == key)
+    };
+    for missing in
+        context.desired_ordinals().filter(|one| one.pod.is_none() && one.foreign.is_none() && !is_fenced(one))
+    {
+        let mut blocking =
+            context.ordinals.iter().filter(|one| one.ordinal < missing.ordinal && one.pod.is_some() && !one.is_ready());
+        let Some(OrdinalContext { name: fenced, .. }) = blocking.find(is_fenced) else { return };
+        let predicate = format!("is not recreated while {fenced} is fenced (OrderedReady)");
+        let why = format!(
+            "without the taint, {fenced} could start as a second primary: create the pod manually (docs/findings.md, run-leftover)"
+        );
+        findings.push(Finding::new(Severity::Critical, Code::RunLeftover, &missing.name, predicate).why(why));
+    }
+}
+
+/// Failed primaries whose failover has ended before they rejoined.
+fn find_fences(context: &SetContext<'_>, topology: &Topology, needs_fence: bool, findings: &mut Vec<Finding>) {
+    let responds = |pod: &PodName| topology.member(pod).is_some_and(|one| one.role.value().is_some());
+    for (pod, (finding, removals)) in fences(context) {
+        let (pod, remove) = (&pod, Command::from_iter(removals));
+        let others_respond = context.ordinals.iter().all(|other| other.name == *pod || responds(&other.name));
+        let risk = format!("without the fence, {pod} could start as a second primary");
+        findings.push(match topology.primaries().next() {
+            _ if context.ordinal_of(pod).is_none() => finding
+                .why(format!("{pod} would start as a primary after a scale-up: delete its PVCs, then run `{remove}`")),
+            Some(primary) if !responds(pod) => finding.why(risk).next(
+                context.plugin(Request::Promote { database: context.workload.name(), to: Some(primary.pod.clone()) }),
+            ),
+            None if !others_respond => finding.why(risk),
+            None if needs_fence => finding
+                .why(format!(
+                    "without the fence, {pod} could start as the primary with older data than the other members"
+                ))
+                .next(context.plugin(Request::Failover(context.workload.name()))),
+            Some(_) | None => finding.next(remove),
+        });
+    }
+}
+
+/// For each fenced member a finding, and the commands that remove the fence. A Node that has registered again has lost its taint.
+fn fences(context: &SetContext<'_>) -> BTreeMap<PodName, (Finding, Vec<Command>)> {
+    let mut fences = BTreeMap::new();
+    let mut add = |pod: PodName, subject: Subject, predicate: &str, removal| {
+        let finding = Finding::new(Severity::Warning, Code::RunLeftover, subject, predicate)
+            .evidence(format!("a failover has fenced {pod}"));
+        fences.entry(pod).or_insert((finding, Vec::new())).1.push(context.change(removal));
+    };
+    for node in context.index.nodes() {
+        for Taint { key, value, .. } in &node.taints {
+            let pod = PodName(value.clone());
+            if *key == fence_taint(&context.workload.meta.namespace, &pod)
+                && context.workload.ordinal_of(value).is_some()
+            {
+                add(pod, node.into(), "accepts no pods", Change::RemoveTaint { node: node.name(), key: key.clone() });
+            }
+        }
+    }
+    for ordinal in &context.ordinals {
+        for volume in ordinal.claims.iter().filter_map(|pvc| pvc.volume).filter(|volume| volume.is_fenced()) {
+            add(ordinal.name.clone(), volume.into(), "can be used on no node", Change::UnfenceVolume(volume.name()));
+        }
+    }
+    fences
+}
+
+/// Copy pods, PVCs and taints of abandoned migrations. `is_replaced`: the member was the primary, and another one is now.
+fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Vec<Finding>) {
+    let mut runs = BTreeSet::new();
+    // A copy pod may be all that keeps a terminating PVC, and with it the member from starting empty.
+    let is_kept = |pvc: &&ClaimContext<'_>| pvc.claim.is_none_or(|claim| claim.meta.deleting.is_none());
+    for pvc in context.ordinals.iter().flat_map(|ordinal| &ordinal.claims).filter(is_kept) {
+        let Some(copy) = context.index.claim(context.namespace(), &copy_claim_name(pvc.name.as_str())) else {
+            continue;
+        };
+        let Some(run) = copy.meta.labels.get(HELPER_LABEL).filter(|run| runs.insert(*run)) else { continue };
+        let finding = left_by_migration(Subject::Claim(copy.name()), ABANDONED_COPY)
+            .why("the member cannot be migrated while the copy exists");
+        findings.push(if is_replaced {
+            finding.option(format!("delete this PVC; {KEEP_GATE}"), None)
+        } else {
+            finding.next(context.change(Change::DeleteHelpers { run: run.clone(), with_claims: true }))
+        });
+    }
+    for node in context.index.nodes() {
+        for taint in node.taints.iter().filter(|taint| is_relocation_taint(context, taint)) {
+            let finding =
+                left_by_migration(node.into(), "accepts no pods").evidence("an abandoned migration has tainted it");
+            findings.push(if is_replaced {
+                finding.why("without the taint, the evicted primary would start as a second one: re-clone it first")
+            } else {
+                // The findings of the two nodes of a run are merged, and have one command.
+                let tainted = context.index.nodes().filter(|other| other.taints.contains(taint));
+                let commands = tainted
+                    .map(|node| context.change(Change::RemoveTaint { node: node.name(), key: taint.key.clone() }));
+                finding.next(commands.collect::<Command>())
+            });
+        }
+    }
+}
+
+/// New PVs of abandoned migrations that no PVC uses. The command releases and keeps them, until `migrate --finish`.
+fn find_stale_volumes(context: &SetContext<'_>, is_replaced: bool, findings: &mut Vec<Finding>) {
+    for ordinal in &context.ordinals {
+        // Skip unbound PVCs: such a PVC may be about to be bound to the copy.
+        let is_bound = |claim: &Claim| claim.phase == "Bound" && claim.meta.deleting.is_none();
+        for pvc in ordinal.claims.iter().filter(|pvc| pvc.claim.is_some_and(is_bound)) {
+            let names = [pvc.name.to_string(), copy_claim_name(pvc.name.as_str())];
+            let is_stale = |volume: &&Volume| volume.phase != "Bound" && volume.meta.labels.contains_key(HELPER_LABEL);
+            let volumes = names.iter().flat_map(|name| context.index.volumes_of(context.namespace(), name));
+            for volume in volumes.copied().filter(is_stale) {
+                let run = volume.meta.labels[HELPER_LABEL].clone();
+                let delete_reader = context.change(Change::DeleteHelpers { run, with_claims: false });
+                let retained_for = retained_for(&context.workload.meta.namespace, &ordinal.name);
+                let release = context.change(Change::ReleaseVolume {
+                    volume: volume.name(),
+                    claim: pvc.name.clone(),
+                    retained_for,
+                });
+                let (pods, command) = if is_replaced {
+                    (KEEP_GATE, release)
+                } else {
+                    (
+                        "it also deletes the helper pods, which may keep the member Pending",
+                        Command::from_iter([release, delete_reader]),
+                    )
+                };
+                let finding = left_by_migration(volume.into(), ABANDONED_COPY);
+                let why = format!("a new pvc/{} could get its data, so the command releases the PV; {pods}", pvc.name);
+                findings.push(finding.why(why).next(command));
+            }
+        }
+    }
+}
+
+fn left_by_migration(subject: Subject, predicate: &str) -> Finding {
+    Finding::new(Severity::Warning, Code::RunLeftover, subject, predicate).variant(Variant::Migration)
+}

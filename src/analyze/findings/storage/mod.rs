@@ -1,0 +1,8 @@
+//! Findings about PVCs and PVs.
+
+pub(crate) mod attachments;
+pub(crate) mod claims;
+pub(crate) mod orphans;
+pub(crate) mod policies;
+pub(crate) mod usage;
+pub(crate) mod volumes;

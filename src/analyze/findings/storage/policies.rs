@@ -1,0 +1,72 @@
+//! Retention policies that delete data, and databases whose data is not on a PVC.
+
+use crate::analyze::facts::context::{DatabaseContext, SetContext};
+use crate::analyze::facts::ephemeral::{EphemeralData, ephemeral_data};
+use crate::model::{Change, ClaimPolicy, Code, Finding, Recognised, Severity, Topology};
+
+pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
+    let workload = context.workload;
+    if workload.claim_templates.is_empty() {
+        return;
+    }
+    let finding =
+        |severity, predicate: &str| Finding::new(severity, Code::PolicyDeletesData, context.workload, predicate);
+    if workload.when_scaled == ClaimPolicy::Delete {
+        findings.push(
+            finding(Severity::Warning, "deletes PVCs on scale-down")
+                .evidence("whenScaled is Delete")
+                .why("a scale-down by mistake or by an autoscaler deletes data")
+                .next(context.change(Change::RetainWhenScaled(workload.name()))),
+        );
+    }
+    if workload.when_deleted == ClaimPolicy::Delete && workload.meta.deleting.is_none() {
+        findings.push(
+            finding(Severity::Note, "deletes its PVCs when it is deleted (whenDeleted: Delete)")
+                .why("deleting the StatefulSet deletes its data, even if it is only to be re-created")
+                .next(context.change(Change::RetainWhenDeleted(workload.name()))),
+        );
+    }
+}
+
+/// Reports a database whose data is deleted with its pod.
+pub(crate) fn find_data_without_claim(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    recognised: &Recognised,
+    topology: &Topology,
+    findings: &mut Vec<Finding>,
+) {
+    let Some(EphemeralData { container, cache, node_directory, is_certain }) =
+        ephemeral_data(context, recognised, topology)
+    else {
+        return;
+    };
+    // Arbiters and coordinating nodes have no PVCs, and run beside a StatefulSet that has some.
+    let severity = if !is_certain
+        && database.sets.iter().any(|set| !set.workload.claim_templates.is_empty())
+        && context.workload.claim_templates.is_empty()
+    {
+        Severity::Note
+    } else if cache || node_directory || !is_certain {
+        Severity::Warning
+    } else {
+        Severity::Critical
+    };
+    let what = format!("stores the data of container {} ({})", container.name, container.image_base());
+    let (predicate, why) = if !is_certain {
+        (
+            format!("has no PVC for container {}", container.name),
+            "it is unknown whether its members store data; any data is deleted with the pod",
+        )
+    } else if node_directory {
+        (format!("{what} in a hostPath volume"), "a pod that is scheduled to another node starts empty")
+    } else if cache {
+        (format!("{what} outside of PVCs"), "it is deleted with the pod; for a cache this may be intended")
+    } else {
+        (
+            format!("{what} outside of PVCs"),
+            "it is deleted with the pod: the next eviction, update or node failure loses it",
+        )
+    };
+    findings.push(Finding::new(severity, Code::DataWithoutClaim, context.workload, predicate).why(why));
+}

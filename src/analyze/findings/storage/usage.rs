@@ -1,0 +1,68 @@
+//! Volumes that are nearly full, in bytes or inodes.
+
+use crate::analyze::facts::context::{ClaimContext, OrdinalContext, SetContext};
+use crate::model::{Code, Finding, Severity, Variant, VolumeUsage};
+use crate::phrase;
+
+/// Percentage from which a volume is reported.
+const FULL_PERCENT: u64 = 85;
+
+/// Percentage from which it is critical: the database is about to stop, and freeing space may need space.
+const CRITICAL_PERCENT: u64 = 95;
+
+/// A volume that is full sooner is reported at any percentage.
+const FULL_SOON_SECONDS: u64 = 3600;
+/// If the file system is larger than this many tenths of its PVC, the PVC is a directory on the node's disk.
+const NODE_DISK_TENTHS: u64 = 15;
+
+pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
+    for ordinal in &context.ordinals {
+        for pvc in &ordinal.claims {
+            let Some(usage) = pvc.usage else { continue };
+            findings.extend(check_usage(ordinal, pvc, usage));
+        }
+    }
+}
+
+fn is_node_disk(pvc: &ClaimContext<'_>, usage: &VolumeUsage) -> bool {
+    let size = pvc.claim.and_then(|claim| claim.capacity_bytes);
+    size.is_some_and(|size| u128::from(usage.capacity_bytes) * 10 > u128::from(size) * u128::from(NODE_DISK_TENTHS))
+}
+
+fn check_usage(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, usage: &VolumeUsage) -> Option<Finding> {
+    let bytes = percent(usage.used_bytes, usage.usable_bytes())?;
+    let inodes = usage.used_inodes.zip(usage.inodes).and_then(|(used, all)| percent(used, all)).unwrap_or(0);
+    if bytes.max(inodes) < FULL_PERCENT && usage.seconds_until_full.is_none_or(|time| time > FULL_SOON_SECONDS) {
+        return None;
+    }
+    let severity = if bytes.max(inodes) >= CRITICAL_PERCENT { Severity::Critical } else { Severity::Warning };
+    let measured = if bytes >= FULL_PERCENT || inodes < FULL_PERCENT {
+        let until = usage
+            .seconds_until_full
+            .map(|time| format!(", full in {} at this rate", phrase::duration(time)))
+            .unwrap_or_default();
+        let (used, all) = (phrase::bytes(usage.used_bytes), phrase::bytes(usage.usable_bytes()));
+        format!("{} full ({used} of {all}{until})", phrase::percent(usage.used_bytes, usage.usable_bytes())?)
+    } else {
+        format!("nearly out of inodes ({inodes}% used; {bytes}% of its bytes used)")
+    };
+    let node = ordinal.pod.and_then(|pod| pod.node.as_ref());
+    Some(match (is_node_disk(pvc, usage), node) {
+        (true, Some(node)) => Finding::new(
+            severity,
+            Code::VolumeFull,
+            &pvc.name,
+            format!("is a directory on a disk of {node} that is {measured}"),
+        )
+        .variant(Variant::NodeDisk)
+        .why("the size of the PVC is not enforced there: when the disk is full, everything on it stops"),
+        _ => Finding::new(severity, Code::VolumeFull, &pvc.name, format!("is {measured}"))
+            .why(format!("a database stops when it cannot write (reported from {FULL_PERCENT}%)")),
+    })
+}
+
+/// Rounds down, so that 100 means full. `None` for a size of 0.
+fn percent(used: u64, all: u64) -> Option<u64> {
+    let percent = (u128::from(used) * 100).checked_div(u128::from(all))?;
+    u64::try_from(percent).ok()
+}

@@ -1,0 +1,600 @@
+# Messages of Kubernetes and of the engines, and what they mean. The first row that matches a finding applies.
+#
+#   codes     the findings; by default those that quote a log, a probe or the error of a client
+#   engines   the engines; by default all
+#   texts     one of them is in the evidence of the finding, in any case; written in lower case
+#   variant   or the finding has this `Variant`: our own words are never searched
+#   cause     replaces the predicate; begins with a verb, and {its} becomes "their" for several objects
+#   critical  raises the severity
+#   common    the texts also occur in the logs of healthy servers, so only the last lines count
+#   cumulative  all such rows that match add their options
+#   suspect   a finding with this code, if there is one, is the cause of this one
+#   why       replaces the consequence
+#   options   "ACTION", "ACTION => COMMAND" or "ACTION => COMMAND; REMARK". The remark is left out if `advise` withholds the command.
+#             A command that only reads is written out, without "kubectl". One that changes something has a name (`Named`), such as
+#             FAILOVER or DELETE_POD, and its condition in the action.
+#
+# A row does not match if none of its options applies.
+# {word} is replaced (`Surroundings::value`). An option with a word that has no value is omitted; a row with such a word in `why` does not match.
+
+# Admission
+
+- codes: [pod-missing]
+  texts: [failed calling webhook]
+  cause: cannot be created while an admission webhook fails
+  why: no pod that the webhook selects can be created; do not delete other pods
+  options:
+    - bring the server of the webhook back, with a valid certificate; if it was uninstalled, delete its configuration => get validatingwebhookconfigurations,mutatingwebhookconfigurations
+- codes: [pod-missing]
+  texts: [admission webhook, validatingadmissionpolicy]
+  cause: is refused by an admission policy
+  why: every pod that is deleted now stays missing, too
+  options: &template
+    - correct the pod template where it is managed, or get an exception from the policy => get statefulset {set} -n {ns} -o yaml
+- codes: [pod-missing]
+  texts: [failed quota]
+  cause: lacks requests or limits that a ResourceQuota requires
+  options:
+    - add them to the template, also for init containers => describe resourcequota -n {ns}
+- codes: [pod-missing]
+  texts: [exceeded quota, insufficient quota]
+  cause: is refused by a ResourceQuota
+  options:
+    - raise the quota, or free what it counts => describe resourcequota -n {ns}
+- codes: [pod-missing]
+  texts: [violates podsecurity, security context constraint]
+  cause: is refused by the pod security policy of {its} namespace
+  why: every pod that is deleted now stays missing, too
+  options: *template
+- codes: [pod-missing]
+  texts: [usage per container, usage per pod, usage per persistentvolumeclaim, limit to request ratio]
+  cause: is refused by a LimitRange
+  options:
+    - change the requests and limits in the template, or the range => describe limitrange -n {ns}
+- codes: [pod-missing]
+  texts: [error looking up service account, no priorityclass with name, runtimeclass]
+  cause: refers to an object that does not exist
+  options:
+    - create that object, or correct its name in the template => get statefulset {set} -n {ns} -o yaml
+- codes: [pod-missing]
+  texts: ["is invalid:"]
+  cause: has an invalid template
+  options:
+    - correct the template; a name of a StatefulSet must not be longer than 52 characters => get statefulset {set} -n {ns} -o yaml
+- codes: [pod-missing]
+  texts: [because it is being terminated]
+  cause: is in a namespace that is being deleted
+  critical: true
+  why: its PVCs are deleted with the namespace, and this cannot be undone
+  options:
+    - set the reclaim policy of every PV to Retain now => RETAIN_VOLUME
+
+# Provisioning
+
+- codes: [pvc-pending]
+  variant: no-default-class
+  texts: [no storage class is set]
+  cause: has no StorageClass
+  options:
+    - mark a class as default (storageclass.kubernetes.io/is-default-class=true); since Kubernetes 1.28 pending PVCs then get it => get storageclass
+    - or name a class in volumeClaimTemplates, which needs a new StatefulSet and new PVCs
+- codes: [pvc-pending]
+  variant: unknown-class
+  texts: [storageclass.storage.k8s.io]
+  cause: requests a StorageClass that does not exist
+  options:
+    - create a class of that name => get storageclass
+    - or name another one in volumeClaimTemplates, which needs a new StatefulSet and new PVCs
+- codes: [pvc-pending]
+  texts: [externalprovisioning]
+  cause: gets no response from {its} provisioner
+  options:
+    - check that the CSI driver is installed, and read the log of its controller => get csidrivers
+- codes: [pvc-pending]
+  texts: [provisioningfailed]
+  cause: cannot be provisioned
+  options:
+    - "correct what the provisioner reports: its quota, capacity or permissions, or the size and access mode of the PVC => describe pvc {pvc} -n {ns}"
+
+# Scheduling. The scheduler lists a reason for every node, so those of volumes come first.
+
+- codes: [pod-pending]
+  texts: [exceed max volume count]
+  cause: fits on no node, because the attach limit is reached
+  cumulative: true
+  options:
+    - add a node in the zone of its volume, or move other pods with volumes away => get volumeattachments
+- codes: [pod-pending]
+  texts: [didn't find available persistent volumes, did not have enough free storage]
+  cause: fits on no node, because none can provide {its} volume
+  cumulative: true
+  options:
+    - add a PV or storage capacity that matches the class and the size of its PVC => describe pvc {pvc} -n {ns}
+- codes: [pod-pending]
+  texts: [insufficient cpu, insufficient memory, insufficient ephemeral, insufficient hugepages, too many pods]
+  cause: fits on no node, because {its} requests exceed the free resources
+  cumulative: true
+  options:
+    - free resources on a node that can use its volumes, or lower the requests in the template => describe pod {pod} -n {ns}
+- codes: [pod-pending]
+  texts: [anti-affinity rules, topology spread constraints, didn't have free ports]
+  cause: fits on no node, because other pods exclude it
+  cumulative: true
+  options:
+    - add a node that can use its volumes, or relax the rule in the template => get pods -n {ns} -o wide
+- codes: [pod-pending]
+  texts: [volume node affinity conflict, match persistentvolume's node affinity, no available volume zone]
+  cause: fits on no node that can use {its} volume
+  cumulative: true
+  options:
+    - check the taints, labels and resources of {pinned}, the only node with its volume => describe node {pinned}
+    - add a node in the zone of the volume of {unpinned}, or make one there schedulable => describe pv {pv}
+- codes: [pod-pending]
+  texts: [untolerated taint, that the pod didn't tolerate, node affinity/selector, were unschedulable]
+  cause: fits on no node, because of taints, cordons or labels
+  cumulative: true
+  options:
+    - compare the nodes with the selector and the tolerations of the template => get nodes --show-labels
+
+# Starting
+
+- codes: [pod-pending, volume-not-attached]
+  texts: [invalidvolume.notfound, code = notfound desc = volume, could not find disk, resourcenotfound]
+  cause: has no disk at the storage provider
+  critical: true
+  options:
+    - restore the disk from a snapshot, and create the PV again with its ID => get pv {pv} -o yaml
+    - or start {replica} empty, and resync it from the other members
+- codes: [pod-pending]
+  texts: [multi-attach error, already attached, volumeinuse, is still being used]
+  cause: waits for a volume that is still attached to another node
+  options:
+    - find that node; detach the volume only if it is no longer mounted there => get volumeattachments
+- codes: [pod-pending]
+  texts: [fsck, wrong fs type, bad superblock, structure needs cleaning]
+  cause: cannot mount a volume with a damaged or unexpected file system
+  critical: true
+  options:
+    - take a snapshot of the disk, then check its file system on the node => describe pv {pv}
+    - or start {replica} empty, and resync it from the other members => REBUILD
+- codes: [pod-pending]
+  texts: [not found in the list of registered csi drivers, does not contain driver]
+  cause: is on a node without the CSI driver of {its} volume
+  options:
+    - start the node plugin of the driver there => get csinode {node} -o yaml
+- codes: [pod-pending, pod-not-ready]
+  texts: [createcontainerconfigerror, 'secret "', 'configmap "', non-existent secret key, non-existent config key]
+  cause: cannot start with {its} configuration
+  options:
+    - create the missing Secret, ConfigMap or key with its previous content, or correct the template => describe pod {pod} -n {ns}
+- codes: [pod-pending]
+  texts: [mountvolume., attachvolume., mapvolume., unable to attach or mount]
+  cause: cannot mount a volume
+  options:
+    - check the disk or the file server, and the log of the storage driver on the node => describe pod {pod} -n {ns}
+- codes: [pod-pending, pod-not-ready]
+  texts: [no match for platform, no matching manifest for]
+  cause: has no image for the architecture of {its} node
+  options:
+    - select nodes with another architecture, or use another image => get nodes -L kubernetes.io/arch
+- codes: [pod-pending, pod-not-ready]
+  texts: [imagepullbackoff, errimagepull, invalidimagename, errimageneverpull]
+  cause: cannot pull {its} image
+  why: other members run with the current template, but {corrected} keeps its old revision
+  options:
+    - delete the pod, and the new one gets the current template => DELETE_POD; its PVCs are kept
+- codes: [pod-pending, pod-not-ready]
+  texts: [imagepullbackoff, errimagepull, invalidimagename, errimageneverpull]
+  cause: cannot pull {its} image
+  why: other members may fail in the same way when they restart
+  options:
+    - correct the name, the tag or the pull secret in the template, then check the status again => describe pod {pod} -n {ns}
+- codes: [pod-pending]
+  texts: [failed to create pod sandbox, network is not ready]
+  cause: gets no network or sandbox on {its} node
+  options:
+    - check the CNI plugin, its free addresses and the container runtime of the node => describe node {node}
+- codes: [pod-not-ready, pod-stuck-terminating]
+  variant: node-reported-down
+  cause: is on a node that is NotReady
+  options:
+    - ask an administrator to bring the node back => describe node {node}
+- codes: [pod-not-ready]
+  texts: [evicted]
+  cause: was evicted by the kubelet
+  options:
+    - set requests and limits for the resource that ran out, or free it on the node => describe pod {pod} -n {ns}
+- codes: [pod-restarting, pod-not-ready]
+  texts: [oomkilled]
+  cause: runs out of memory
+  why: the container exceeded its memory limit
+  options:
+    - raise the memory limit, or lower the heap and cache sizes of the database => describe pod {pod} -n {ns}
+
+# Disks and permissions
+
+- texts: [too many open files]
+  cause: has too many open files
+  options:
+    - raise the limit of open files in the container runtime of its node => describe node {node}
+- texts: [could not resize shared memory segment]
+  cause: has no space left in /dev/shm
+  options:
+    - mount a larger emptyDir with medium Memory at /dev/shm
+- texts: [inotify]
+  cause: has reached the inotify limits of {its} node
+  common: true
+  options:
+    - raise fs.inotify.max_user_watches and max_user_instances on the node => describe node {node}
+- texts: [no space left, disk quota exceeded, disk is full, disk full, out of disk space]
+  cause: has no disk space left
+  critical: true
+  suspect: volume-full
+  why: do not delete WAL, binary logs or data files to free space
+  options:
+    - expand the volumes, if one of them is the full disk => RESIZE; they cannot shrink again
+    - find the full disk in the log => logs {pod} -c {crashed} -n {ns} --previous
+    - free space, or move the data to a larger volume
+- texts: [read-only file system]
+  cause: cannot write to a read-only file system
+  critical: true
+  why: the kernel remounts a volume read-only after an I/O error; or the path is in a read-only mount of the template
+  options:
+    - check the storage system, and the kernel log of the node => describe pv {pv}
+    - when the storage works again, delete the pod, so that the volume is mounted again => DELETE_POD; its PVCs are kept
+- texts: [input/output error, stale file handle, transport endpoint is not connected]
+  cause: gets I/O errors from {its} volume
+  critical: true
+  options:
+    - check the storage system, and the kernel log of the node => describe pv {pv}
+    - when the storage works again, delete the pod, so that the volume is mounted again => DELETE_POD; its PVCs are kept
+- texts: [lost+found]
+  cause: finds lost+found in {its} data directory
+  options:
+    - put the data into a subdirectory of the volume (subPath, PGDATA); move existing data there first
+
+# Credentials
+
+- texts: &passwords
+    - password authentication failed
+    - access denied for user
+    - wrongpass
+    - authentication failed
+    - authenticationfailed
+    - unable to authenticate user
+    - username and/or password are incorrect
+    - invalid credentials
+  cause: has a password that the database rejects
+  why: pvc/{pvc} is {older} older than the StatefulSet, so it probably has the password of an earlier installation
+  common: true
+  options:
+    - put the old password into the Secret, or set the new one in the database
+    - or, only if the old data is not needed, reinstall with a new PVC
+- texts: *passwords
+  cause: has a password that the database rejects
+  why: a database reads the password from its Secret only when it is initialised or, like Redis, when it starts
+  common: true
+  options:
+    - put the previous password into the Secret, or set the new one in the database
+- texts: [certificate has expired, certificate expired, certificateexpiredexception, certificate_expired]
+  cause: uses a certificate that has expired
+  common: true
+  options:
+    - renew the certificate, then reload or restart the members one at a time
+- texts: [signed by unknown authority, pkix path building failed, certificate verify failed, certificate is valid for]
+  cause: does not trust a certificate
+  common: true
+  options:
+    - give all members the same CA, and certificates for their DNS names
+
+# Members
+
+- codes: [volume-not-attached]
+  variant: attached-elsewhere
+  why: "{alive} still takes part in replication, so its old process runs: do not detach the volume, or mark that node out of service"
+  options:
+    - repair the kubelet of that node, or power its machine off => get nodes
+- codes: [separate-cluster]
+  variant: founder
+  why: the PVC of {original} is older than those of the other members, so it probably has the data; do not empty it
+  options:
+    - save the writes of the other members, then empty them, and add them to {original}
+- codes: [replica-disconnected]
+  texts: [access denied for user, authentication requires secure connection, authentication failed]
+  cause: cannot log in to {its} primary
+  options:
+    - make the account for replication and the settings of the replica agree, then start replication; it needs no re-clone
+- codes: [replica-disconnected]
+  texts: [error 1236, error 13114]
+  cause: needs binary logs that {its} primary does not provide
+  options:
+    - re-clone it from the primary => REBUILD
+- codes: [member-not-serving]
+  texts: [quorum]
+  suspect: pod-not-ready
+- codes: [probe-failed]
+  texts: [patroni reports state stopped, patroni reports state start failed, patroni reports state crashed]
+  cause: has a PostgreSQL server that is not running
+  options:
+    - find in the log of Patroni why it does not start it => logs {pod} -c {logs} -n {ns} --tail 50
+
+# PostgreSQL
+
+- engines: &postgres [postgres, patroni, citus]
+  texts: [database files are incompatible with server]
+  cause: has data of another version of the database
+  options: &version
+    - return to the previous image, then follow the upgrade procedure of the database; do not delete the PVC => rollout history statefulset/{set} -n {ns}
+- engines: *postgres
+  texts: [could not locate a valid checkpoint record, invalid primary checkpoint record, could not locate required checkpoint, incorrect checksum in control file]
+  cause: has damaged data files
+  critical: true
+  options: &damaged
+    - take a snapshot of the volume before any repair => describe pv {pv}
+    - if the other members have all data, re-clone {replica} from them => REBUILD
+    - or restore a backup; repair tools discard data
+- engines: *postgres
+  texts: [has already been removed]
+  cause: needs WAL that the primary has removed
+  common: true
+  options:
+    - "re-clone it from the primary (Patroni: `patronictl reinit`) => REBUILD"
+- engines: *postgres
+  texts: [is not a child of this server's history, is not in this server's history, forked off current database system timeline]
+  cause: has diverged from the primary
+  critical: true
+  options:
+    - "save the data that you need from it, then run `pg_rewind` or re-clone it (Patroni: `patronictl reinit`) => REBUILD"
+- engines: *postgres
+  texts: [system id mismatch, system identifier differs]
+  cause: has the data of another cluster
+  critical: true
+  why: the primary may be the one that has started empty
+  options: &foreign
+    - find out which cluster has the right data; then re-clone the other members, or restore the previous cluster ID
+- engines: *postgres
+  texts: [insufficient parameter settings, is a lower setting than on the]
+  cause: has a lower limit in {its} configuration than the primary
+  options:
+    - raise the setting on the standby to the value of the primary
+- engines: *postgres
+  texts: [has invalid permissions, has wrong ownership, has group or world access]
+  cause: rejects the permissions of {its} data directory
+  options:
+    - "give it to runAsUser with mode 0700 in an init container, and set `fsGroupChangePolicy: OnRootMismatch`"
+    - on NFS, correct the user mapping of the export instead
+- engines: *postgres
+  texts: [postmaster.pid" is empty, bogus data in lock file]
+  cause: has a damaged lock file
+  options:
+    - only if no other pod mounts the volume, delete postmaster.pid in the data directory
+- engines: *postgres
+  texts: [the database system is starting up, the database system is in recovery mode, not yet accepting connections]
+  cause: is still starting or recovering
+  codes: [pod-not-ready, probe-failed]
+  options:
+    - "wait, and do not restart it: the recovery would start again => logs {pod} -c {logs} -n {ns} --tail 20"
+- texts: [too many clients, remaining connection slots, too many connections, max number of clients]
+  cause: has no free connections
+  codes: [pod-not-ready, probe-failed]
+  options:
+    - find the clients that keep connections open; add a pooler, or raise the limit
+- texts: [superuser password is not specified, password option is not specified, environment variable is empty or not set]
+  cause: has no password for {its} initialisation
+  why: its data directory is empty; if it should have data, check the mount path first
+  options:
+    - set the variable that the log names => logs {pod} -c {logs} -n {ns} --previous
+
+# MySQL, MariaDB
+
+- engines: &mysql [mysql, mariadb]
+  texts: [may not be safe to bootstrap, failed to reach primary view]
+  cause: finds no Galera cluster to join
+  critical: true
+  why: after all members have stopped, only the one with the newest data may start the cluster
+  options:
+    - only if no member accepts queries, compare uuid and seqno in grastate.dat of all members (`--wsrep-recover` if it is -1), and bootstrap from the highest; any other loses transactions
+- engines: *mysql
+  texts: [cannot downgrade, downgrade is only permitted, invalid mysql server downgrade, upgrade after a crash is not supported, unsupported redo log format, invalid mysql server upgrade]
+  cause: has data of another version of the database
+  options: *version
+- engines: *mysql
+  texts: [database page corruption, missing file_checkpoint, missing mlog_checkpoint, bad magic header in tc log]
+  cause: has damaged data files
+  critical: true
+  options: *damaged
+- texts: [unable to lock ./ibdata1, can't lock aria control file, unable to lock the lock file, failed to obtain node locks, failed to acquire lock on file]
+  cause: finds {its} data directory locked by another process
+  options:
+    - find the other pod or the old node that uses the volume; do not delete the lock while it runs => describe pvc {pvc} -n {ns}
+
+# Redis
+
+- engines: [redis]
+  texts: [can't handle rdb format version]
+  cause: has data of another version of the database
+  options: *version
+- engines: [redis]
+  texts: [bad file format reading the append only file, unexpected end of file reading the append only, short read or oom loading db, wrong rdb checksum, corrupted cluster config file]
+  cause: has damaged data files
+  critical: true
+  options:
+    - start {replica} empty, and resync it from the master => REBUILD
+    - "if it was the master, first save the data of a replica or promote it: replicas resync from the repaired file"
+    - copy the file, then repair it (`redis-check-aof --fix`), which discards everything after the damage
+- engines: [redis]
+  texts: [loading the dataset in memory]
+  cause: is still loading {its} data
+  codes: [pod-not-ready, probe-failed]
+  options:
+    - wait; the liveness probe must allow for that time => logs {pod} -c {logs} -n {ns} --tail 20
+
+# MongoDB
+
+- engines: [mongodb]
+  texts: [featurecompatibilityversion, wrong mongod version, too recent to start up]
+  cause: has data of another version of the database
+  options: *version
+- engines: [mongodb]
+  texts: [wt_try_salvage, wt_panic, wiredtiger metadata corruption]
+  cause: has damaged data files
+  critical: true
+  options: *damaged
+- texts: [requires a cpu with avx, illegal instruction, exec format error, cpu does not support x86-64]
+  cause: has an image that the CPU of {its} node cannot run
+  options:
+    - select nodes with another CPU, or use another image => describe node {node}
+
+# Cassandra
+
+- engines: [cassandra]
+  texts: [cancelling join]
+  cause: starts empty with the address of an existing node
+  options:
+    - start it once with `-Dcassandra.replace_address_first_boot`, then run `nodetool repair`
+- engines: [cassandra]
+  texts: [saved cluster name, differs from previous data center, differs from previous rack, cannot change the number of tokens]
+  cause: has a configuration that contradicts {its} data
+  options:
+    - return to the previous value in the configuration => rollout history statefulset/{set} -n {ns}
+- engines: [cassandra]
+  texts: [commitlogreadexception, commitlogreplayexception, corruptsstableexception]
+  cause: has damaged data files
+  critical: true
+  options:
+    - move the damaged file away, start the node, and run `nodetool repair`
+- engines: [cassandra]
+  texts: [unable to gossip with any, seed provider lists no seeds]
+  cause: cannot reach a seed
+  suspect: service-missing
+  options:
+    - check the seeds, their DNS names and the NetworkPolicies => get networkpolicies,services -n {ns}
+
+# Elasticsearch, OpenSearch
+
+- texts: [vm.max_map_count]
+  cause: needs a higher vm.max_map_count on {its} node
+  options:
+    - set vm.max_map_count=262144 on the nodes, or `node.store.allow_mmap=false`
+- engines: [elasticsearch]
+  texts: [cannot downgrade a node, cannot upgrade a node from version, indexformattoo]
+  cause: has data of another version of the database
+  options: *version
+- engines: [elasticsearch]
+  texts: [different cluster uuid]
+  cause: has the data of another cluster
+  options: *foreign
+
+# etcd, ZooKeeper, Kafka
+
+- engines: [etcd]
+  texts: [permanently removed from the cluster, has already been bootstrapped, "is out of range [lastindex", member count is unequal]
+  cause: has data that does not match the member list of {its} cluster
+  options:
+    - "if the others have a quorum, run `etcdctl member remove` and `member add`, and start it empty with initial-cluster-state=existing"
+    - without a quorum, restore a snapshot; do not delete the PVCs of the other members
+- engines: [etcd]
+  texts: [cluster id mismatch]
+  cause: has the data of another cluster
+  options: *foreign
+- engines: [etcd, zookeeper, consul, vault]
+  texts: [crc mismatch, failed to recover v3 backend, "freepages: failed to get all reachable pages", crc check failed, is older than the last zxid]
+  cause: has damaged data files
+  critical: true
+  options: *damaged
+- engines: [kafka]
+  texts: [inconsistentclusteridexception, invalid cluster.id, inconsistent_cluster_id]
+  cause: has the data of another cluster
+  why: its volume has another cluster ID than its configuration or its controllers
+  options:
+    - restore the previous cluster ID, or the data of ZooKeeper or of the controllers; with the new ID, they do not know its topics
+- engines: [kafka]
+  texts: [inconsistentbrokeridexception, inconsistentnodeidexception, doesn't match stored broker.id, doesn't match previous node id]
+  cause: has a configuration that contradicts {its} data
+  options:
+    - return to the previous broker ID in the configuration => rollout history statefulset/{set} -n {ns}
+- engines: [kafka]
+  texts: [failed authentication due to]
+  cause: cannot log in to the other nodes
+  options:
+    - give all nodes the same SASL credentials and the same CA
+- engines: [kafka]
+  texts: [zookeeperclienttimeoutexception, unable to register with the controller quorum]
+  cause: cannot reach ZooKeeper or {its} controllers
+  options:
+    - check their state first => stateful status -n {ns}
+
+# RabbitMQ, others
+
+- engines: [rabbitmq]
+  texts: [timeout_waiting_for_tables, waiting for mnesia tables]
+  cause: waits for the node that stopped last
+  why: with OrderedReady, {held} is not created while this one is not ready
+  options:
+    - let all pods start (podManagementPolicy Parallel, or a readiness probe that only pings)
+    - or run `rabbitmqctl force_boot`, which discards what the other nodes have accepted since this one stopped
+- engines: [rabbitmq]
+  texts: [timeout_waiting_for_tables, waiting for mnesia tables]
+  cause: cannot get {its} tables from the other nodes
+  options:
+    - start the node that stopped last; if the others run, compare the Erlang cookies and check the network => logs {pod} -c {logs} -n {ns} --tail 100
+- engines: [rabbitmq]
+  texts: [inconsistent_cluster, "thinks it's clustered with"]
+  cause: has data that does not match the member list of {its} cluster
+  options:
+    - if the other nodes have all queues, run `rabbitmqctl forget_cluster_node` there, and start this one empty
+- engines: [rabbitmq]
+  texts: [invalid challenge reply, erlang cookie]
+  cause: has another Erlang cookie than the other nodes
+  options:
+    - put the previous cookie into the Secret
+- engines: [rabbitmq]
+  texts: [required feature flag, incompatible_feature_flags]
+  cause: has data of another version of the database
+  options: *version
+- engines: [cockroachdb]
+  texts: [clock synchronization error]
+  cause: has a clock that differs from the other nodes
+  options:
+    - synchronise the clock of its node => describe node {node}
+- engines: [clickhouse]
+  texts: [suspiciously many]
+  cause: has damaged data files
+  critical: true
+  options: *damaged
+
+# Any engine. These texts also occur in the messages above.
+
+- texts: [got signal 11, segmentation fault, sigsegv, exit code 139]
+  cause: crashes with a segmentation fault
+  options:
+    - look for a known defect of this version, or damaged data, in the stack trace => logs {pod} -c {logs} -n {ns} --previous
+- texts: [outofmemoryerror, cannot allocate memory, out of memory]
+  cause: runs out of memory
+  common: true
+  options:
+    - raise the memory limit together with the heap size of the database => describe pod {pod} -n {ns}
+- texts: [unrecognized configuration parameter, contains errors, unknown variable, unknown setting, fatal config file error, unrecognized option, configexception, "invalid yaml", flag provided but not defined]
+  cause: has an invalid configuration
+  why: other members may fail in the same way when they restart
+  options:
+    - correct the setting that the log names => logs {pod} -c {logs} -n {ns} --previous
+- texts: [permission denied for] # SQL, not a file
+  codes: [pod-restarting, pod-not-ready, probe-failed]
+- texts: [could not translate host name, unknownhostexception, no such host, name or service not known, nxdomain, can't resolve instance hostname, failed to resolve hostname]
+  cause: cannot resolve a host name
+  suspect: service-missing
+  common: true
+  options:
+    - check the name, and DNS; a pod that is not ready has a name only with publishNotReadyAddresses => get services -n {ns}
+- texts: [": permission denied", (permission denied), '"permission denied', accessdeniedexception, operation not permitted, errno 13, "errno: 13"]
+  cause: has no permission for a file
+  common: true
+  options:
+    - compare runAsUser and fsGroup in the template with the owner of the files; NFS and hostPath volumes ignore fsGroup, and SMB shares do not suit most databases => get statefulset {set} -n {ns} -o yaml
+- codes: [pod-restarting]
+  texts: [liveness probe failed, startup probe failed, liveness probe errored]
+  cause: is restarted by {its} own probe
+  why: a recovery that takes longer than the probe allows never ends
+  options:
+    - if the log shows a slow start, add a startup probe or allow more time => logs {pod} -c {logs} -n {ns} --previous

@@ -1,0 +1,9 @@
+//! Findings about pods, their nodes, and the objects that control or select them.
+
+pub(crate) mod nodes;
+pub(crate) mod ordinals;
+pub(crate) mod pdbs;
+pub(crate) mod placement;
+pub(crate) mod pods;
+pub(crate) mod rollout;
+pub(crate) mod services;

@@ -1,0 +1,208 @@
+//! Findings about existing pods.
+
+use super::nodes;
+use crate::analyze::facts::PodState;
+use crate::analyze::facts::context::{OrdinalContext, SetContext};
+use crate::analyze::facts::state::{self, STARTUP_GRACE_SECONDS};
+use crate::analyze::findings::advice::Relevance;
+use crate::analyze::findings::evidence;
+use crate::model::{Code, ContainerState, Finding, Phase, Pod, Resource, Severity, Variant, Verb};
+use crate::phrase;
+
+/// Time after the grace period until a terminating pod counts as stuck: the kubelet still kills its containers and
+/// unmounts its volumes.
+const STUCK_SECONDS: i64 = 30;
+
+/// The exit codes of a container that the kubelet has stopped: a clean shutdown, SIGKILL, SIGTERM.
+const STOPPED_EXIT_CODES: [i32; 3] = [0, 137, 143];
+
+/// The reason for users who may not read nodes.
+const NODE_REPORTED_DOWN: &str = "event NodeNotReady";
+
+pub(crate) fn find(context: &SetContext<'_>, engine: &str, findings: &mut Vec<Finding>) {
+    for ordinal in &context.ordinals {
+        let Some(pod) = ordinal.pod else { continue };
+        findings.extend(match &ordinal.state {
+            PodState::Terminating => check_stuck_terminating(context, ordinal, pod),
+            PodState::Ready => check_restart_loop(context, engine, ordinal, pod),
+            PodState::Pending(why) => {
+                check_restart_loop(context, engine, ordinal, pod).or_else(|| check_pending(context, ordinal, pod, why))
+            }
+            PodState::NotReady(why) => check_restart_loop(context, engine, ordinal, pod)
+                .or_else(|| check_not_ready(context, ordinal, pod, why)),
+            PodState::Failed(why) => Some(
+                Finding::new(Severity::Warning, Code::PodNotReady, &ordinal.name, "has terminated")
+                    .evidence(why)
+                    .next(context.read(Verb::Describe, "pod {}", &[&ordinal.name])),
+            ),
+            PodState::Missing | PodState::Unknown(_) => None,
+        });
+    }
+}
+
+fn is_young(context: &SetContext<'_>, pod: &Pod) -> bool {
+    context.index.seconds_since(pod.meta.created).is_some_and(|age| age < STARTUP_GRACE_SECONDS)
+}
+
+fn check_pending<'a>(
+    context: &SetContext<'a>,
+    ordinal: &OrdinalContext<'_>,
+    pod: &'a Pod,
+    why: &str,
+) -> Option<Finding> {
+    let unschedulable = pod.condition("PodScheduled").is_some_and(|condition| condition.reason == "Unschedulable");
+    if is_young(context, pod) && !unschedulable && state::broken_reason(pod, context.index.now()).is_none() {
+        return None;
+    }
+    // The PVC has a finding of its own with the reason.
+    let unbound = ordinal.claims.iter().find(|pvc| {
+        let absent = pvc.claim.is_none() && context.index.has_read(Resource::Claims);
+        absent || pvc.claim.is_some_and(|claim| claim.phase != "Bound" || claim.meta.deleting.is_some())
+    });
+    let waits = |claim: &crate::model::Claim| {
+        let mut events = context.index.events("PersistentVolumeClaim", &claim.meta);
+        events.any(|event| event.reason == "WaitForFirstConsumer")
+    };
+    let reason = match unbound {
+        Some(unbound_pvc) if !unbound_pvc.claim.is_some_and(waits) => {
+            let phase = unbound_pvc.claim.map_or("missing".to_owned(), |claim| {
+                if claim.meta.deleting.is_some() { "terminating".to_owned() } else { claim.phase.to_lowercase() }
+            });
+            format!("pvc/{} is {phase}", unbound_pvc.name)
+        }
+        // Events of volumes remain after the containers have started.
+        None if ordinal.is_being_created() => {
+            evidence::start_failure(context.index, pod).unwrap_or_else(|| why.to_owned())
+        }
+        Some(_) | None => evidence::pull_failure(context.index, pod).unwrap_or_else(|| why.to_owned()),
+    };
+    Some(
+        Finding::new(Severity::Warning, Code::PodPending, &ordinal.name, pending_since(context, pod))
+            .evidence(reason)
+            .next(context.read(Verb::Describe, "pod {}", &[&ordinal.name])),
+    )
+}
+
+fn pending_since(context: &SetContext<'_>, pod: &Pod) -> String {
+    let age = context.index.seconds_since(pod.meta.created);
+    age.map_or_else(|| "is pending".to_owned(), |seconds| format!("has been pending for {}", phrase::duration(seconds)))
+}
+
+fn check_not_ready<'a>(
+    context: &SetContext<'a>,
+    ordinal: &OrdinalContext<'_>,
+    pod: &'a Pod,
+    why: &str,
+) -> Option<Finding> {
+    if is_young(context, pod) && state::broken_reason(pod, context.index.now()).is_none() {
+        return None;
+    }
+    let since = pod.condition("Ready").and_then(|ready| context.index.seconds_since(ready.since));
+    let is_not_ready = since.map_or_else(
+        || "is not ready".to_owned(),
+        |seconds| format!("has not been ready for {}", phrase::duration(seconds)),
+    );
+    let is_node_down = ordinal.node.is_none() && evidence::is_node_reported_down(context.index, pod);
+    let why = if is_node_down {
+        NODE_REPORTED_DOWN.to_owned()
+    } else {
+        let failure = evidence::probe_failure(context.index, pod, ["Readiness", "Startup"]);
+        failure.filter(|_| ordinal.fails_readiness_probe()).unwrap_or_else(|| why.to_owned())
+    };
+    let finding = Finding::new(Severity::Warning, Code::PodNotReady, &ordinal.name, is_not_ready).evidence(why);
+    Some(finding.variant(is_node_down.then_some(Variant::NodeReportedDown)).next(context.read(
+        Verb::Describe,
+        "pod {}",
+        &[&ordinal.name],
+    )))
+}
+
+fn check_restart_loop<'a>(
+    context: &SetContext<'a>,
+    engine: &str,
+    ordinal: &OrdinalContext<'_>,
+    pod: &'a Pod,
+) -> Option<Finding> {
+    let container = state::crash_looping_container(pod, context.index.now())?;
+    let end = state::last_end(container);
+    let ending = end.map(|end| format!(", last {}", state::describe_exit(end))).unwrap_or_default();
+    let ended = end.and_then(|end| context.index.seconds_since(end.at));
+    let ago = ended.map(|seconds| format!(", {} ago", phrase::duration(seconds))).unwrap_or_default();
+    let times = if container.restarts == 1 { "once".to_owned() } else { format!("{} times", container.restarts) };
+    let error = crash_reason(context, engine, pod, container).map(|error| format!("; {error}")).unwrap_or_default();
+    let predicate = "is restarting repeatedly";
+    let evidence = format!("container {} restarted {times}{ending}{ago}{error}", container.name);
+    let previous = if matches!(container.now, Phase::Ended(_)) { "" } else { " --previous" };
+    let logs = context.read(Verb::Logs, &format!("{{}} -c {{}}{previous}"), &[&ordinal.name, &container.name]);
+    Some(Finding::new(Severity::Warning, Code::PodRestarting, &ordinal.name, predicate).evidence(evidence).next(logs))
+}
+
+/// The event or the log line that explains the last termination. The log of a container that was killed does not.
+fn crash_reason<'a>(
+    context: &SetContext<'a>,
+    engine: &str,
+    pod: &'a Pod,
+    container: &ContainerState,
+) -> Option<String> {
+    let end = state::last_end(container).filter(|end| end.reason != "OOMKilled")?;
+    let log = context.index.log(pod, &container.name).filter(|log| !log.is_empty()).unwrap_or(&end.message);
+    let is_stopped = STOPPED_EXIT_CODES.contains(&end.exit_code);
+    let from_log = |line| format!("log: {line}");
+    match evidence::probe_failure(context.index, pod, ["Liveness", "Startup"]).filter(|_| is_stopped) {
+        Some(probe) => evidence::known_error(engine, log, Relevance::Critical).map(from_log).or(Some(probe)),
+        None => {
+            evidence::known_error(engine, log, Relevance::LastLines).or_else(|| evidence::last_error(log)).map(from_log)
+        }
+    }
+}
+
+fn check_stuck_terminating<'a>(
+    context: &SetContext<'a>,
+    ordinal: &OrdinalContext<'_>,
+    pod: &'a Pod,
+) -> Option<Finding> {
+    let overdue = context.index.seconds_since(pod.meta.deleting).filter(|overdue| *overdue > STUCK_SECONDS)?;
+    let begin = format!("has been stuck terminating for {}", phrase::duration(overdue));
+    let stuck_finding =
+        |severity, end: &str| Finding::new(severity, Code::PodStuckTerminating, &ordinal.name, format!("{begin}{end}"));
+    let describe = context.read(Verb::Describe, "pod {}", &[&ordinal.name]);
+    let Some(node) = &pod.node else {
+        return Some(stuck_finding(Severity::Warning, &finalizer_note(pod)).next(describe));
+    };
+    let replaced = format!("{} is not replaced", ordinal.name);
+    Some(match ordinal.node {
+        None if context.index.has_read(Resource::Nodes) => stuck_finding(Severity::Critical, "")
+            .evidence(format!("node/{node} does not exist{}", finalizer_note(pod)))
+            .why(format!("{replaced} until this pod is removed; Kubernetes does that within minutes"))
+            .next(describe),
+        None if evidence::is_node_reported_down(context.index, pod) => {
+            stuck_finding(Severity::Critical, "").evidence(NODE_REPORTED_DOWN).variant(Variant::NodeReportedDown)
+        }
+        Some(host) if !host.is_ready() => {
+            let down = nodes::down_since(context, &[host]);
+            stuck_finding(Severity::Critical, "")
+                .evidence(format!("node/{node} {down}{}", finalizer_note(pod)))
+                .why(format!("{replaced} until {node} is Ready again or marked out of service"))
+        }
+        Some(_) if pod.meta.finalizers.is_empty() => {
+            stuck_finding(Severity::Warning, &format!("; node/{node} is Ready"))
+                .why("its containers do not stop, or its volumes cannot be unmounted")
+                .next(describe)
+        }
+        Some(_) | None => stuck_finding(Severity::Warning, &finalizer_note(pod))
+            .why(if pod.meta.finalizers.is_empty() {
+                "the state of its node is unknown"
+            } else {
+                "the pod is removed after the controller that set the finalizer has cleared it"
+            })
+            .next(describe),
+    })
+}
+
+fn finalizer_note(pod: &Pod) -> String {
+    match pod.meta.finalizers.as_slice() {
+        [] => String::new(),
+        [one] => format!("; finalizer {one} is set"),
+        several => format!("; finalizers {} are set", phrase::list(several)),
+    }
+}

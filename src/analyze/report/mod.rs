@@ -1,0 +1,158 @@
+//! What `status` shows of the facts, with equal findings merged. Nothing else reads it.
+
+mod merge;
+
+use std::borrow::Cow;
+
+use serde::Serialize;
+
+use super::facts::{Facts, Head, OrphanedClaim, Row};
+use crate::model::{Code, Command, Finding, FindingRef, Form, Remedy, Severity, Subject, Wording, WorkloadName};
+
+/// Everything that `status` shows about one StatefulSet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct Report {
+    /// The StatefulSet as a whole.
+    pub head: Head,
+    /// One row per ordinal that is in range or has a pod, sorted by ordinal.
+    pub rows: Vec<Row>,
+    /// Orphaned PVCs: those of ordinals outside the range.
+    pub orphaned_claims: Vec<OrphanedClaim>,
+    /// The findings: the causes, the most severe first, and then their consequences.
+    pub findings: Vec<MergedFinding>,
+}
+
+impl Report {
+    /// Makes the reports of the StatefulSets of one database.
+    pub fn of_sets(mut sets: Vec<Facts>) -> Vec<Self> {
+        let take = |set: &mut Facts| std::mem::take(&mut set.findings).into_iter().map(MergedFinding::from).collect();
+        let findings = merge::of_sets(sets.iter_mut().map(take).collect());
+        let report =
+            |(Facts { head, rows, orphaned_claims, .. }, findings)| Self { head, rows, orphaned_claims, findings };
+        sets.into_iter().zip(findings).map(report).collect()
+    }
+
+    /// The findings that no other finding explains.
+    pub fn causes(&self) -> impl Iterator<Item = &MergedFinding> {
+        self.findings.iter().filter(|finding| finding.is_cause())
+    }
+
+    /// The most important cause, unless it is only a note.
+    pub fn first_problem(&self) -> Option<&MergedFinding> {
+        self.causes().next().filter(|finding| finding.severity != Severity::Note)
+    }
+
+    /// Whether every member is ready and was measured, and there is no warning. Unknown is not healthy.
+    pub fn is_healthy(&self) -> bool {
+        self.head.replicas > 0 && self.doubt().is_none() && self.rows.iter().all(Row::is_measured)
+    }
+
+    /// The first reason why it fails `--check`. Without a known engine there is nothing to measure, so ready pods are enough.
+    pub fn doubt(&self) -> Option<String> {
+        let Head { ready, replicas, verdict, engine, .. } = &self.head;
+        let is_doubt = |finding: &&MergedFinding| {
+            finding.severity != Severity::Note
+                || matches!(finding.code, Code::NotRead | Code::ProbeFailed | Code::CredentialsMissing)
+        };
+        if let Some(finding) = self.first_problem() {
+            return Some(finding.message.summary());
+        }
+        // What a probe could not measure matters more than a kind of object that was not read.
+        if let Some(finding) = self.findings.iter().filter(is_doubt).min_by_key(|finding| finding.code == Code::NotRead)
+        {
+            return Some(finding.message.to_string());
+        }
+        if ready != replicas || verdict.alarm.is_some() {
+            return Some(verdict.with_alarm(&format!("{ready}/{replicas} ready")));
+        }
+        let unmeasured = self.rows.iter().find(|row| engine.engine != "generic" && row.role.value().is_none())?;
+        Some(format!("the role of {} is unknown", unmeasured.pod))
+    }
+
+    /// Combines the reports of the StatefulSets of one database. The head has the name and the counts of the database; its other
+    /// fields about a StatefulSet are those of the first one.
+    ///
+    /// # Panics
+    /// If there is no report.
+    pub fn of_database(reports: &[Self]) -> Cow<'_, Self> {
+        let [first, _, ..] = reports else { return Cow::Borrowed(&reports[0]) };
+        let findings = merge::of_database(reports.iter().flat_map(|report| &report.findings));
+        let sum =
+            |count: fn(&Head) -> u32| reports.iter().map(|report| count(&report.head)).fold(0, u32::saturating_add);
+        let head = Head {
+            name: first
+                .head
+                .database
+                .as_ref()
+                .map_or_else(|| first.head.name.clone(), |one| WorkloadName(one.name.clone())),
+            replicas: sum(|head| head.replicas),
+            ready: sum(|head| head.ready),
+            ..first.head.clone()
+        };
+        let rows = reports.iter().flat_map(|report| report.rows.clone()).collect();
+        let orphaned_claims = reports.iter().flat_map(|report| report.orphaned_claims.clone()).collect();
+        Cow::Owned(Self { head, rows, orphaned_claims, findings })
+    }
+}
+
+/// A problem, its object, and how to fix it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Finding"))]
+#[serde(rename_all = "camelCase")]
+pub struct MergedFinding {
+    /// Its severity, or that of its most severe consequence.
+    pub severity: Severity,
+    /// The kind of problem; stable, for scripts.
+    pub code: Code,
+    /// The object, as `pod/db-2` or `persistentvolumeclaim/data-db-2`.
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub subject: Subject,
+    /// The object and what is wrong with it, then after a colon the evidence; without a full stop.
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub message: Wording,
+    /// The consequence, as a fragment; empty if the message is enough.
+    pub why: String,
+    /// The command to run, if there is one.
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
+    pub next: Option<Command>,
+    /// What a person can do, if that needs a decision or manual work.
+    pub options: Vec<Remedy>,
+    /// The findings that explain this one; empty if it is a cause itself.
+    pub caused_by: Vec<FindingRef>,
+    /// The further objects with the same problem. The commands are those for `subject`.
+    #[serde(skip)]
+    pub others: Vec<Subject>,
+    /// The name of `subject` in a list.
+    #[serde(skip)]
+    name: String,
+    #[serde(skip)]
+    form: Form,
+}
+
+impl From<Finding> for MergedFinding {
+    fn from(finding: Finding) -> Self {
+        let (message, name) = (finding.wording(), finding.qualified(finding.subject.name()));
+        let Finding { severity, code, subject, form, why, next, options, caused_by, .. } = finding;
+        Self { severity, code, subject, message, why, next, options, caused_by, others: Vec::new(), name, form }
+    }
+}
+
+impl MergedFinding {
+    /// Whether no other finding explains it.
+    pub fn is_cause(&self) -> bool {
+        self.caused_by.is_empty()
+    }
+
+    /// The reference by which its consequences name it.
+    pub fn reference(&self) -> FindingRef {
+        FindingRef { code: self.code, subject: self.subject.clone() }
+    }
+
+    /// The message for a line that has already named an object.
+    pub fn message_after(&self, named: &Subject) -> Wording {
+        let is_named = self.subject == *named && self.others.is_empty();
+        Wording { subject: self.message.subject.clone().filter(|_| !is_named), ..self.message.clone() }
+    }
+}

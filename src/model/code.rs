@@ -1,0 +1,313 @@
+//! The kinds of findings.
+
+use serde::{Deserialize, Serialize};
+
+/// The kinds of findings; docs/findings.md explains each.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    strum::Display,
+    strum::VariantArray,
+)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
+pub enum Code {
+    /// A node that has a pod or a volume of the StatefulSet is not ready.
+    NodeNotReady,
+    /// A node that has a pod of the StatefulSet is short of disk space, memory or process IDs.
+    NodePressure,
+    /// The PVC of an ordinal does not exist.
+    #[serde(rename = "pvc-missing")]
+    #[strum(serialize = "pvc-missing")]
+    ClaimMissing,
+    /// A PVC is not bound yet.
+    #[serde(rename = "pvc-pending")]
+    #[strum(serialize = "pvc-pending")]
+    ClaimPending,
+    /// The PV of a PVC no longer exists.
+    #[serde(rename = "pvc-lost")]
+    #[strum(serialize = "pvc-lost")]
+    ClaimLost,
+    /// A PVC is terminating.
+    #[serde(rename = "pvc-terminating")]
+    #[strum(serialize = "pvc-terminating")]
+    ClaimTerminating,
+    /// A PVC differs from its template.
+    #[serde(rename = "pvc-differs")]
+    #[strum(serialize = "pvc-differs")]
+    ClaimDiffers,
+    /// A `volumeClaimTemplate` is smaller than its PVCs.
+    TemplateSmaller,
+    /// Orphaned PVCs: their ordinals are no longer in range.
+    #[serde(rename = "pvc-orphaned")]
+    #[strum(serialize = "pvc-orphaned")]
+    ClaimsOrphaned,
+    /// The expansion of a PVC has not finished.
+    ResizePending,
+    /// A PVC refers to a PV that does not exist.
+    VolumeMissing,
+    /// A PV is released: its PVC was deleted.
+    VolumeReleased,
+    /// An old PV was kept when its member was migrated.
+    VolumeRetained,
+    /// The primary has got a new PVC since an old PV was retained.
+    VolumeLastCopy,
+    /// A PV has failed.
+    VolumeFailed,
+    /// A PV belongs to a deleted PVC of the same name.
+    #[serde(rename = "volume-of-another-pvc")]
+    #[strum(serialize = "volume-of-another-pvc")]
+    VolumeOfAnotherClaim,
+    /// A volume cannot be attached to the node of its pod.
+    VolumeNotAttached,
+    /// A pod is on a node that its volume does not allow.
+    VolumeOnOtherNode,
+    /// A volume selects its node by a label that has another value there.
+    VolumeLabelDiffers,
+    /// A volume is almost full.
+    VolumeFull,
+    /// A volume is pinned to a node that does not exist.
+    VolumeNodeGone,
+    /// A volume is pinned to a node that is not ready.
+    VolumeNodeNotReady,
+    /// A volume is pinned to a cordoned node.
+    VolumeNodeCordoned,
+    /// A volume is pinned to a node that a migration has tainted.
+    VolumeNodeTainted,
+    /// A node is ready again, but still has the out-of-service taint.
+    NodeOutOfService,
+    /// The retention policy deletes PVCs on scale-down or deletion.
+    PolicyDeletesData,
+    /// A known database does not store its data on a PVC.
+    #[serde(rename = "data-without-pvc")]
+    #[strum(serialize = "data-without-pvc")]
+    DataWithoutClaim,
+    /// All volumes are in one zone.
+    VolumesInOneZone,
+    /// A pod is not scheduled, or has not started.
+    PodPending,
+    /// A pod is stuck terminating.
+    PodStuckTerminating,
+    /// The containers of a pod restart again and again.
+    PodRestarting,
+    /// A pod is running but not ready.
+    PodNotReady,
+    /// A pod with an ordinal's name does not belong to the StatefulSet.
+    PodNotOwned,
+    /// An ordinal has no pod.
+    PodMissing,
+    /// A rollout is stuck.
+    RolloutStuck,
+    /// The next rollout begins with the primary.
+    RolloutOrder,
+    /// The partition of a rollout is still set.
+    PartitionLeft,
+    /// With `OnDelete`, pods must be deleted to get the new revision.
+    OnDeletePending,
+    /// The StatefulSet is terminating.
+    SetDeleting,
+    /// The controller has not observed the latest generation.
+    ControllerBehind,
+    /// The governing Service does not exist.
+    ServiceMissing,
+    /// The governing Service is not headless.
+    ServiceNotHeadless,
+    /// The governing Service selects no pod of the StatefulSet.
+    ServiceSelectsNothing,
+    /// A pod has no DNS name.
+    NameMissing,
+    /// No PDB protects the pods.
+    PdbMissing,
+    /// The PDB allows no disruption at the moment.
+    PdbBlocks,
+    /// A pod matches two PDBs, so it cannot be evicted.
+    PdbsOverlap,
+    /// An autoscaler changes `spec.replicas`.
+    AutoscalerPresent,
+    /// An autoscaler and another controller set different values of `spec.replicas`.
+    AutoscalerConflict,
+    /// An operator, or another controller, manages the StatefulSet.
+    OwnedByOperator,
+    /// Several members run on the same node.
+    NodeShared,
+    /// Several members run in the same zone.
+    ZoneShared,
+    /// A member is a cluster of its own.
+    SeparateCluster,
+    /// A member accepts writes although another one was elected.
+    StalePrimary,
+    /// Writes are sent to a member that is down, and another one is the primary.
+    FormerPrimary,
+    /// The primary has older data than a replica.
+    PrimaryBehind,
+    /// Running members cannot reach each other.
+    NetworkPartition,
+    /// Members contact each other at addresses that they no longer have.
+    AddressesChanged,
+    /// More than one member accepts writes.
+    TwoPrimaries,
+    /// No member accepts writes.
+    NoPrimary,
+    /// A replica is not connected to its primary.
+    ReplicaDisconnected,
+    /// A member is on another timeline, or its data has diverged.
+    TimelineDiverged,
+    /// The lag of a replica exceeds the limit.
+    LagHigh,
+    /// Replay is paused on a replica.
+    ReplayPaused,
+    /// A replica is configured to apply changes with a delay.
+    ReplayDelayed,
+    /// Commits wait for synchronous standbys that are not connected.
+    SyncStandbyMissing,
+    /// Replication has stopped with an error.
+    ReplicationBroken,
+    /// A replica has skipped transactions, and will never get them.
+    ReplicaIncomplete,
+    /// A replica has transactions that the primary does not have.
+    ErrantTransactions,
+    /// A replica accepts writes from clients.
+    ReplicaWritable,
+    /// Semi-synchronous replication has fallen back to asynchronous.
+    SemiSyncOff,
+    /// Several servers have the same server ID.
+    ServerIdShared,
+    /// An inactive replication slot retains WAL.
+    SlotInactive,
+    /// The primary lacks the replication slot of a replica.
+    SlotMissing,
+    /// The cluster has a member without a pod.
+    MemberWithoutPod,
+    /// A pod is running but is not a member of the cluster.
+    PodWithoutMember,
+    /// Other members report a member as down.
+    MemberDown,
+    /// Members are joining, leaving or moving, and data is being moved.
+    MembersChanging,
+    /// A member is running but accepts no requests.
+    MemberNotServing,
+    /// A member has raised an alarm.
+    AlarmRaised,
+    /// Members disagree about the schema.
+    SchemaDisagreement,
+    /// A member is deleting data that it no longer owns.
+    CleanupRunning,
+    /// Data is unavailable.
+    DataUnserved,
+    /// Shards are unassigned.
+    ShardsUnassigned,
+    /// Partitions have replicas that are not in sync.
+    UnderReplicated,
+    /// Replication is still throttled after a reassignment.
+    ThrottleLeft,
+    /// Data has only one copy.
+    SingleCopy,
+    /// Members are still excluded from data or votes.
+    ExclusionLeft,
+    /// The primary does not persist its data.
+    PersistenceOff,
+    /// A server failed to write to disk.
+    PersistenceFails,
+    /// Writes are refused because too few replicas are connected.
+    MinReplicasUnmet,
+    /// Too few sentinels can agree on a failover.
+    SentinelQuorum,
+    /// A sentinel monitors another primary.
+    SentinelWrongMaster,
+    /// A sentinel cannot reach a primary that responds.
+    SentinelDisconnected,
+    /// Hash slots of the cluster are not served.
+    SlotsUnserved,
+    /// A Service or label routes writes to a replica.
+    WritesToReplica,
+    /// A Service for writes selects no ready pod, although there is a primary.
+    WritesUnrouted,
+    /// A lower `replicas` has removed the primary, or voters that the quorum needs.
+    ScaledAway,
+    /// A failed primary would start empty, and its replicas would resync from it.
+    PrimaryRestartsEmpty,
+    /// Automatic failover is paused.
+    FailoverPaused,
+    /// A switchover is scheduled.
+    SwitchoverScheduled,
+    /// WAL archiving fails, and WAL accumulates.
+    ArchivingFails,
+    /// Prepared transactions were neither committed nor rolled back.
+    PreparedTransactions,
+    /// A run of this program did not end.
+    UnfinishedRun,
+    /// An abandoned run has left a temporary change.
+    RunLeftover,
+    /// An engine did not respond.
+    ProbeFailed,
+    /// A server requires a login, and its container has no credentials.
+    CredentialsMissing,
+    /// A resource could not be read.
+    NotRead,
+}
+
+impl Code {
+    /// Whether it warns of a future failure. Such findings follow those about a present one of the same severity.
+    pub fn is_precaution(self) -> bool {
+        matches!(
+            self,
+            Self::ClaimDiffers
+                | Self::TemplateSmaller
+                | Self::ClaimsOrphaned
+                | Self::VolumeRetained
+                | Self::PolicyDeletesData
+                | Self::DataWithoutClaim
+                | Self::VolumesInOneZone
+                | Self::RolloutOrder
+                | Self::PartitionLeft
+                | Self::OnDeletePending
+                | Self::PdbMissing
+                | Self::PdbBlocks
+                | Self::PdbsOverlap
+                | Self::AutoscalerPresent
+                | Self::OwnedByOperator
+                | Self::NodeShared
+                | Self::ZoneShared
+                | Self::SingleCopy
+                | Self::PersistenceOff
+                | Self::NotRead
+        )
+    }
+}
+
+/// Distinguishes findings of one code that have other causes or remedies. Unlike the code, it is not shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Variant {
+    /// A pending PVC names no StorageClass, and there is no default one.
+    NoDefaultClass,
+    /// A pending PVC names a StorageClass that does not exist.
+    UnknownClass,
+    /// A volume is still attached to another node than that of its pod.
+    AttachedElsewhere,
+    /// A full volume is a directory on the disk of its node.
+    NodeDisk,
+    /// Only an event shows that the node of a pod is down, because nodes were not read.
+    NodeReportedDown,
+    /// A member has founded a cluster instead of joining the others.
+    Founder,
+    /// The primaries are not known to have been one cluster: they may be independent servers.
+    Independent,
+    /// All members replicate from a server outside the database.
+    ExternalSource,
+    /// A member has the cluster ID of the primary, but another timeline.
+    OtherTimeline,
+    /// A member does not serve because it is not connected to a majority.
+    NoMajority,
+    /// The run is a migration or a rebuild.
+    Migration,
+}

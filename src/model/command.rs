@@ -1,0 +1,366 @@
+//! The commands that findings suggest. They are values: `advise` finds out what they would do, and they are printed only at the end.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Display};
+
+use itertools::Itertools;
+use serde::{Serialize, Serializer};
+
+use super::{
+    ClaimName, FENCE_LABEL, HELPER_LABEL, Namespace, NodeName, OUT_OF_SERVICE_TAINT, PodName, RETAINED_LABEL,
+    VolumeName, WorkloadName,
+};
+use crate::phrase::{command, few, quantity};
+
+/// One line for the user to copy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Command {
+    /// Each runs only if the one before has succeeded.
+    pub calls: Vec<Call>,
+    pub flags: Flags,
+}
+
+/// The flags of this invocation that a suggested command needs as well, as they are written in a shell, each with a leading space.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Flags {
+    /// For every call of kubectl.
+    pub connection: String,
+    /// For the calls of this plugin only.
+    pub plugin: String,
+}
+
+/// One call of kubectl.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Call {
+    /// It changes nothing, so its arguments are only text.
+    Read(Verb, String),
+    /// `kubectl exec`. A snapshot cannot show what it does in a database, so its arguments are only text, too.
+    Exec {
+        target: String,
+        program: String,
+    },
+    Plugin(Namespace, Request),
+    /// The namespace is not printed for nodes, PVs and attachments.
+    Change(Namespace, Change),
+}
+
+/// The subcommands that change nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display, strum::VariantArray)]
+#[strum(serialize_all = "lowercase")]
+pub enum Verb {
+    Get,
+    Describe,
+    Logs,
+    #[strum(serialize = "rollout history")]
+    RolloutHistory,
+    #[strum(serialize = "stateful status")]
+    Status,
+    #[strum(serialize = "stateful history")]
+    History,
+}
+
+/// A change by this plugin.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Request {
+    /// Promotes `to`, or else the best member. If `to` is the primary already, that repairs replication.
+    Promote {
+        database: WorkloadName,
+        to: Option<PodName>,
+    },
+    Failover(WorkloadName),
+    Migrate(PodName),
+    Rebuild(PodName),
+    /// Cleans up after the migration of a member.
+    Finish(PodName),
+    /// `template` is needed only if the StatefulSet has several.
+    Resize {
+        set: WorkloadName,
+        bytes: u64,
+        template: Option<String>,
+    },
+    /// With `revision`, returns to that one.
+    Rollout {
+        set: WorkloadName,
+        revision: Option<String>,
+    },
+    HoldRollout(WorkloadName),
+    Resume(WorkloadName),
+    Undo(WorkloadName),
+}
+
+/// A change by kubectl itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    DeletePod(PodName),
+    LabelPod {
+        pod: PodName,
+        labels: BTreeMap<String, String>,
+    },
+    /// Deletes the helper pods of a run.
+    DeleteHelpers {
+        run: String,
+        with_claims: bool,
+    },
+    DeleteClaims(Vec<ClaimName>),
+    /// Sets the reclaim policy to Retain.
+    RetainVolume(VolumeName),
+    /// Turns the copy of an abandoned migration into a retained volume of `claim`. `retained_for` is the value of [`RETAINED_LABEL`].
+    ReleaseVolume {
+        volume: VolumeName,
+        claim: ClaimName,
+        retained_for: String,
+    },
+    UnfenceVolume(VolumeName),
+    DeleteAttachment(String),
+    Uncordon(NodeName),
+    /// Evicts all pods of a node, and detaches its volumes.
+    MarkOutOfService(NodeName),
+    ReturnToService(NodeName),
+    RemoveTaint {
+        node: NodeName,
+        key: String,
+    },
+    Scale {
+        set: WorkloadName,
+        replicas: u32,
+    },
+    RetainWhenScaled(WorkloadName),
+    RetainWhenDeleted(WorkloadName),
+    /// The controller then replaces ready pods, regardless of PDBs and quorums.
+    RemovePartition(WorkloadName),
+    /// Changes labels in the selector of a Service; `None` removes one.
+    Select {
+        service: String,
+        labels: BTreeMap<String, Option<String>>,
+    },
+    /// With maxUnavailable 1.
+    CreatePdb {
+        name: String,
+        selector: BTreeMap<String, String>,
+    },
+    /// Pauses the autoscaler of KEDA.
+    PauseScaledObject(String),
+}
+
+impl Command {
+    /// `template` has a `{}` for each name, as in [`command`].
+    pub fn read(verb: Verb, template: &str, names: &[&dyn Display]) -> Self {
+        Call::Read(verb, command(template, names)).into()
+    }
+
+    pub fn plugin(namespace: &Namespace, request: Request) -> Self {
+        Call::Plugin(namespace.clone(), request).into()
+    }
+
+    pub fn change(namespace: &Namespace, change: Change) -> Self {
+        Call::Change(namespace.clone(), change).into()
+    }
+
+    /// What it does, in the imperative: for a place where it cannot be shown itself.
+    pub fn action(&self) -> String {
+        let action = |call: &Call| match call {
+            Call::Read(..) | Call::Exec { .. } => format!("run `{}`", call.line(&self.flags)),
+            Call::Plugin(_, request) => request.action(),
+            Call::Change(_, change) => change.action(),
+        };
+        self.calls.iter().map(action).join(", then ")
+    }
+}
+
+impl From<Call> for Command {
+    fn from(call: Call) -> Self {
+        Self { calls: vec![call], flags: Flags::default() }
+    }
+}
+
+/// Runs several commands in turn.
+impl FromIterator<Self> for Command {
+    fn from_iter<I: IntoIterator<Item = Self>>(commands: I) -> Self {
+        Self { calls: commands.into_iter().flat_map(|command| command.calls).collect(), flags: Flags::default() }
+    }
+}
+
+impl Display for Command {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.calls.iter().map(|call| call.line(&self.flags)).format(" && ").fmt(f)
+    }
+}
+
+impl Serialize for Command {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl Call {
+    fn line(&self, Flags { connection, plugin }: &Flags) -> String {
+        let scope = |namespace: &Namespace| command(" -n {}", &[namespace]);
+        match self {
+            Self::Read(verb @ (Verb::Status | Verb::History), rest) => {
+                format!("kubectl {verb} {rest}{connection}{plugin}")
+            }
+            Self::Read(verb, rest) => format!("kubectl {verb} {rest}{connection}"),
+            Self::Exec { target, program } => format!("kubectl exec {target}{connection} -- {program}"),
+            Self::Plugin(namespace, request) => {
+                format!("kubectl stateful {}{}{connection}{plugin}", request.arguments(), scope(namespace))
+            }
+            Self::Change(namespace, change) => {
+                let scope = if change.is_namespaced() { scope(namespace) } else { String::new() };
+                format!("kubectl {}{scope}{connection}", change.arguments())
+            }
+        }
+    }
+}
+
+impl Request {
+    /// The name of the command in a sentence.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Promote { .. } => "promote",
+            Self::Failover(_) => "promote --failover",
+            Self::Migrate(_) => "migrate",
+            Self::Rebuild(_) => "rebuild",
+            Self::Finish(_) => "migrate --finish",
+            Self::Resize { .. } => "resize",
+            Self::Rollout { .. } | Self::HoldRollout(_) => "rollout",
+            Self::Resume(_) => "resume",
+            Self::Undo(_) => "undo",
+        }
+    }
+
+    fn arguments(&self) -> String {
+        match self {
+            Self::Promote { database, to: None } => command("promote {}", &[database]),
+            Self::Promote { database, to: Some(to) } => command("promote {} --to {}", &[database, to]),
+            Self::Failover(database) => command("promote {} --failover", &[database]),
+            Self::Migrate(pod) => command("migrate {}", &[pod]),
+            Self::Rebuild(pod) => command("rebuild {}", &[pod]),
+            Self::Finish(pod) => command("migrate {} --finish", &[pod]),
+            Self::Resize { set, bytes, template: None } => command("resize {} --size {}", &[set, &quantity(*bytes)]),
+            Self::Resize { set, bytes, template: Some(template) } => {
+                command("resize {} --size {} --pvc {}", &[set, &quantity(*bytes), template])
+            }
+            Self::Rollout { set, revision: None } => command("rollout {}", &[set]),
+            Self::Rollout { set, revision: Some(revision) } => command("rollout {} --to-revision {}", &[set, revision]),
+            Self::HoldRollout(set) => command("rollout {} --hold", &[set]),
+            Self::Resume(set) => command("resume {}", &[set]),
+            Self::Undo(set) => command("undo {}", &[set]),
+        }
+    }
+
+    fn action(&self) -> String {
+        match self {
+            Self::Promote { to: None, .. } => "make the member with the newest data the primary".to_owned(),
+            Self::Promote { to: Some(to), .. } => format!("make all members follow {to}"),
+            Self::Failover(_) => "fail over".to_owned(),
+            Self::Migrate(pod) => format!("move {pod} to another node"),
+            Self::Rebuild(pod) => format!("re-clone {pod}"),
+            Self::Finish(pod) => format!("clean up after the migration of {pod}"),
+            Self::Resize { set, bytes, .. } => format!("resize the volumes of {set} to {}", quantity(*bytes)),
+            Self::Rollout { set, revision: None } => format!("continue the rollout of {set}"),
+            Self::Rollout { set, revision: Some(revision) } => format!("return {set} to revision {revision}"),
+            Self::HoldRollout(set) => format!("hold the rollout of {set}"),
+            Self::Resume(_) => "complete the run".to_owned(),
+            Self::Undo(_) => "revert the run".to_owned(),
+        }
+    }
+}
+
+impl Change {
+    fn is_namespaced(&self) -> bool {
+        !matches!(
+            self,
+            Self::RetainVolume(_)
+                | Self::ReleaseVolume { .. }
+                | Self::UnfenceVolume(_)
+                | Self::DeleteAttachment(_)
+                | Self::Uncordon(_)
+                | Self::MarkOutOfService(_)
+                | Self::ReturnToService(_)
+                | Self::RemoveTaint { .. }
+        )
+    }
+
+    fn arguments(&self) -> String {
+        let pair = |(key, value): (&String, &String)| command("{}={}", &[key, value]);
+        let patch = |kind: &str, name: &dyn Display, json: &str| {
+            format!("patch {kind} {} --type merge -p '{json}'", command("{}", &[name]))
+        };
+        let retain =
+            |field: &str| format!(r#"{{"spec":{{"persistentVolumeClaimRetentionPolicy":{{"{field}":"Retain"}}}}}}"#);
+        match self {
+            Self::DeletePod(pod) => command("delete pod {}", &[pod]),
+            Self::LabelPod { pod, labels } => {
+                format!("label pod {} {} --overwrite", command("{}", &[pod]), labels.iter().map(pair).join(" "))
+            }
+            Self::DeleteHelpers { run, with_claims: false } => command("delete pods -l {}={}", &[&HELPER_LABEL, run]),
+            Self::DeleteHelpers { run, with_claims: true } => {
+                command("delete pods,pvc -l {}={}", &[&HELPER_LABEL, run])
+            }
+            Self::DeleteClaims(claims) => {
+                format!("delete pvc {}", claims.iter().map(|claim| command("{}", &[claim])).join(" "))
+            }
+            Self::RetainVolume(volume) => patch("pv", volume, r#"{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}"#),
+            Self::ReleaseVolume { volume, claim, retained_for } => {
+                let json = serde_json::json!({
+                    "metadata": {"labels": {HELPER_LABEL: null, RETAINED_LABEL: retained_for}},
+                    "spec": {"claimRef": {"name": claim, "uid": "released"}},
+                });
+                patch("pv", volume, &json.to_string())
+            }
+            Self::UnfenceVolume(volume) => command("label pv {} {}-", &[volume, &FENCE_LABEL.0]),
+            Self::DeleteAttachment(name) => command("delete volumeattachment {}", &[name]),
+            Self::Uncordon(node) => command("uncordon {}", &[node]),
+            Self::MarkOutOfService(node) => {
+                command("taint nodes {} {}=nodeshutdown:NoExecute", &[node, &OUT_OF_SERVICE_TAINT])
+            }
+            Self::ReturnToService(node) => command("taint nodes {} {}:NoExecute-", &[node, &OUT_OF_SERVICE_TAINT]),
+            Self::RemoveTaint { node, key } => command("taint nodes {} {}-", &[node, key]),
+            Self::Scale { set, replicas } => command("scale statefulset {} --replicas {}", &[set, replicas]),
+            Self::RetainWhenScaled(set) => patch("statefulset", set, &retain("whenScaled")),
+            Self::RetainWhenDeleted(set) => patch("statefulset", set, &retain("whenDeleted")),
+            Self::RemovePartition(set) => {
+                patch("statefulset", set, r#"{"spec":{"updateStrategy":{"rollingUpdate":{"partition":0}}}}"#)
+            }
+            Self::Select { service, labels } => {
+                let entry = |(key, value): (&String, &Option<String>)| match value {
+                    Some(value) => command(r#""{}":"{}""#, &[key, value]),
+                    None => command(r#""{}":null"#, &[key]),
+                };
+                let selector = labels.iter().map(entry).join(",");
+                patch("service", service, &format!(r#"{{"spec":{{"selector":{{{selector}}}}}}}"#))
+            }
+            Self::CreatePdb { name, selector } => {
+                let selector = selector.iter().map(pair).join(",");
+                format!("create pdb {} --selector={selector} --max-unavailable=1", command("{}", &[name]))
+            }
+            Self::PauseScaledObject(name) => {
+                command("annotate scaledobject {} autoscaling.keda.sh/paused=true", &[name])
+            }
+        }
+    }
+
+    fn action(&self) -> String {
+        match self {
+            Self::DeletePod(pod) => format!("delete {pod}"),
+            Self::LabelPod { pod, .. } => format!("restore the labels of {pod}"),
+            Self::DeleteHelpers { with_claims: false, .. } => "delete the helper pods".to_owned(),
+            Self::DeleteHelpers { with_claims: true, .. } => "delete the helper pods and their PVCs".to_owned(),
+            Self::DeleteClaims(claims) => format!("delete {}", few(claims)),
+            Self::RetainVolume(volume) => format!("set the reclaim policy of pv/{volume} to Retain"),
+            Self::ReleaseVolume { volume, .. } => format!("release pv/{volume}"),
+            Self::UnfenceVolume(volume) => format!("remove the fence from pv/{volume}"),
+            Self::DeleteAttachment(_) => "detach the volume".to_owned(),
+            Self::Uncordon(node) => format!("uncordon {node}"),
+            Self::MarkOutOfService(node) => format!("mark {node} out of service"),
+            Self::ReturnToService(node) | Self::RemoveTaint { node, .. } => format!("remove the taint from {node}"),
+            Self::Scale { set, replicas } => format!("scale {set} to {replicas}"),
+            Self::RetainWhenScaled(_) => "set whenScaled to Retain".to_owned(),
+            Self::RetainWhenDeleted(_) => "set whenDeleted to Retain".to_owned(),
+            Self::RemovePartition(_) => "set the partition to 0".to_owned(),
+            Self::Select { service, .. } => format!("point service/{service} to the primary"),
+            Self::CreatePdb { .. } => "create a PDB with maxUnavailable 1".to_owned(),
+            Self::PauseScaledObject(name) => format!("pause ScaledObject {name}"),
+        }
+    }
+}
