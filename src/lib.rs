@@ -5,8 +5,8 @@
 //! ```text
 //! collect a Snapshot (I/O) -> analyse it (pure) -> view it
 //!
-//! main -> cli -> commands -> collect -> cluster, engine -> wire -> model
-//!                   |-> analyze -> engine, model
+//! main -> cli -> commands -> collect -> cluster, engines -> wire -> model
+//!                   |-> analyze -> engines -> engine -> model
 //!                   |-> view -> analyze (Report), model
 //!                   `-> ui (strings only)
 //! ```
@@ -19,6 +19,7 @@ pub mod cluster;
 pub mod collect;
 pub mod commands;
 pub mod engine;
+pub mod engines;
 pub mod execute;
 pub mod failure;
 pub mod journal;

@@ -4,7 +4,7 @@ use super::command::Command;
 use super::{Checker, Verdict};
 use crate::analyze::Criteria;
 use crate::analyze::report::{Report, Safe};
-use crate::engine;
+use crate::engines;
 use crate::model::{Objection, ObjectionKind, Overrides, PodName, Rule, Snapshot, Uid, WorkloadName};
 use crate::phrase::kubectl;
 use crate::plan::{Plan, RestartKind, Revert, RunId, StorageChange, VolumeChange};
@@ -73,7 +73,7 @@ pub(super) fn suggest_switchover(
     let mut blockers =
         rows.iter_mut().filter_map(|row| if let Safe::No(all) = &mut row.safe { Some(all) } else { None }).flatten();
     let Some(blocker) = blockers.find(|blocker| blocker.rule == Rule::Primary) else { return };
-    if !engine::by_name(&head.engine.engine).is_some_and(|engine| engine.is_verified) {
+    if !engines::by_name(&head.engine.engine).is_some_and(|engine| engine.is_verified) {
         return;
     }
     let snapshot = snapshot.around(&head.uid);

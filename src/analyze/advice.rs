@@ -7,7 +7,7 @@ use serde::Deserialize;
 use super::context::{ClaimContext, DatabaseContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
 use super::{nodes, owners, role_reset, rollout, state};
-use crate::engine;
+use crate::engines;
 use crate::model::{Code, Finding, Known, PodManagement, Remedy, Role, Severity, Topology};
 use crate::phrase;
 
@@ -206,7 +206,8 @@ impl<'s, 'a> Subject<'s, 'a> {
             Some("MIGRATE") => Some("stateful migrate {pod} -n {ns}"),
             Some("REBUILD") => Some("stateful rebuild {pod} -n {ns}").filter(|_| {
                 // With a local volume, even a refusal is useful: it names the engine's own way.
-                self.value("replica").is_some() && engine::by_name(self.engine).is_some_and(engine::is_rebuild_verified)
+                self.value("replica").is_some()
+                    && engines::by_name(self.engine).is_some_and(crate::engine::Engine::is_rebuild_verified)
                     || self.value("pinned").is_some()
             }),
             Some("RESIZE") => return Some(Remedy { action: action.to_owned(), command: Some(self.resize_command()?) }),
@@ -223,7 +224,7 @@ impl<'s, 'a> Subject<'s, 'a> {
     /// Whether a replica could replace a failed primary. If one still receives changes, a primary is probably running.
     fn needs_failover(&self) -> bool {
         let members = &self.topology.members;
-        engine::by_name(self.engine).is_some_and(|engine| engine.promoter.is_some())
+        engines::by_name(self.engine).is_some_and(|engine| engine.promoter.is_some())
             && !self.are_roles_known()
             && members.iter().all(|member| member.obstacle.is_none())
             && members.iter().any(|member| member.role == Known::Value(Role::Replica))
@@ -288,7 +289,7 @@ impl<'s, 'a> Subject<'s, 'a> {
             "logs" => {
                 let pod = self.ordinal?.pod?;
                 let crashed = state::crash_looping_container(pod, set.index.now()).map(|state| state.name.clone());
-                crashed.or_else(|| engine::container(engine::by_name(self.engine)?, workload, pod, None))?.0
+                crashed.or_else(|| engines::container(engines::by_name(self.engine)?, workload, pod, None))?.0
             }
             "crashed" => state::crash_looping_container(self.ordinal?.pod?, set.index.now())?.name.to_string(),
             "pvc" => pvc()?.name.to_string(),
@@ -378,7 +379,7 @@ mod tests {
     #[test]
     fn the_tables_use_only_known_placeholders_and_engines() {
         for row in SYMPTOMS.iter().chain(&*REMEDIES) {
-            assert!(row.engines.iter().all(|name| engine::by_name(name).is_some()), "{:?}", row.engines);
+            assert!(row.engines.iter().all(|name| engines::by_name(name).is_some()), "{:?}", row.engines);
             assert!(row.texts.iter().all(|text| *text == text.to_ascii_lowercase()), "{:?}", row.texts);
             assert!(row.cause.iter().all(|cause| !cause.contains([':', '{'])), "{:?}", row.cause);
             for mut rest in row.options.iter().chain(&row.why).map(String::as_str) {

@@ -6,6 +6,8 @@ use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
 use super::replication::is_disconnected;
 use super::volumes::retained_member;
+use crate::engine::FollowEmpty;
+use crate::engines;
 use crate::model::{Code, Pod, Resource, Role, SUCCESSOR_LABEL, Severity, Topology, Volume};
 
 /// A migration makes a new PVC as well, so an older one than this is no sign of an empty member.
@@ -31,7 +33,7 @@ pub(super) fn find(
 /// Finds a Redis master that is down and has lost its volume, or never had one. Replicas of other engines refuse to follow an empty primary.
 fn find_empty_restart(context: &SetContext<'_>, engine: &str, topology: &Topology) -> Option<RawFinding> {
     let waits = || topology.primaries().next().is_none() && topology.members.iter().any(is_disconnected);
-    (engine == "redis" && waits() && topology.has_manual_roles()).then_some(())?;
+    (follow_empty(engine) == FollowEmpty::Primary && waits() && topology.has_manual_roles()).then_some(())?;
     topology.findings.iter().all(|one| one.code != Code::PrimaryRestartsEmpty).then_some(())?;
     let loss = |master: &OrdinalContext<'_>| {
         let replicas = context.ordinals.iter().filter(|one| topology.has_role(&one.name));
@@ -61,12 +63,12 @@ fn find_empty_survivor(
     let (running, down): (Vec<_>, Vec<_>) =
         database.ordinals().partition(|one| topology.has_role(&one.name) || one.is_ready());
     let is_alone = running.len() == 1;
-    let name = match engine {
-        "redis" if topology.primaries().count() == 1 => &topology.primaries().next()?.pod,
-        "mysql" | "mariadb" if is_alone => {
+    let name = match follow_empty(engine) {
+        FollowEmpty::Primary if topology.primaries().count() == 1 => &topology.primaries().next()?.pod,
+        FollowEmpty::FirstPeer if is_alone => {
             &topology.members.iter().find(|one| one.role.value() == Some(&Role::Peer))?.pod
         }
-        _ => return None,
+        FollowEmpty::Never | FollowEmpty::Primary | FollowEmpty::FirstPeer => return None,
     };
     let survivor = context.ordinal_of(name)?;
     let own = survivor.first_claim()?;
@@ -126,7 +128,7 @@ fn find_last_copy(
     // The first ordinal of Redis may have started as an empty master before a switchover.
     let may_have_led = |one: &&OrdinalContext<'_>| {
         topology.primaries().any(|primary| primary.pod == one.name)
-            || engine == "redis" && one.ordinal == context.workload.first_ordinal
+            || follow_empty(engine) == FollowEmpty::Primary && one.ordinal == context.workload.first_ordinal
     };
     let mut primaries = database.ordinals().filter(may_have_led);
     let primary = &primaries.find(|one| one.name != member && has_new_volume_since(context, one, since))?.name;
@@ -156,4 +158,8 @@ fn has_new_volume_since(context: &SetContext<'_>, member: &OrdinalContext<'_>, s
         };
         created > Some(since) && !pvc.volume.is_some_and(is_copy)
     })
+}
+
+fn follow_empty(engine: &str) -> FollowEmpty {
+    engines::by_name(engine).map_or(FollowEmpty::Never, |engine| engine.copies.follow_empty)
 }

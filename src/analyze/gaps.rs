@@ -3,7 +3,7 @@
 use super::context::{OrdinalContext, SetContext};
 use super::findings::Findings;
 use super::report::PodState;
-use crate::engine;
+use crate::engines;
 use crate::model::{Code, Finding, Gap, Node, Recognised, Resource, Severity};
 
 /// One finding for each reason. Objects that were deliberately not requested are not reported.
@@ -63,7 +63,7 @@ fn consequence(context: &SetContext<'_>, recognised: &Recognised, gap: &Gap) -> 
         Resource::Events => Some(("events", "why PVCs are pending and pods do not start")),
         Resource::Usage => (has_claims && is_usage_missing(context)).then_some(("volume usage", "full volumes")),
         Resource::Runs => Some(("journals", "interrupted changes")),
-        Resource::Probes => engine::needs_probes(context.workload, recognised)
+        Resource::Probes => engines::needs_probes(context.workload, recognised)
             .then_some(("roles", "primaries, lag, pods that are safe to stop")),
     }
 }

@@ -2,16 +2,17 @@
 
 use super::Criteria;
 use super::context::DatabaseContext;
-use crate::engine;
+use crate::engine::Engine;
+use crate::engines;
 use crate::model::{Known, Member, Obstacle, ProbeOutput, Recognised, Resource, Topology};
 
 pub(super) fn read(database: &DatabaseContext<'_>, criteria: &Criteria) -> (Recognised, Topology) {
     let context = database.first();
-    let (engine, mut recognised) = engine::recognise(context.workload, criteria.engine.as_deref());
+    let (engine, mut recognised) = engines::recognise(context.workload, criteria.engine.as_deref());
     let pods: Vec<_> = database.pods().collect();
     let outputs: Vec<_> = pods.iter().flat_map(|pod| context.index.outputs(pod)).collect();
-    let mut topology = engine.read(context.workload, &pods, &outputs);
-    if engine::needs_probes(context.workload, &recognised)
+    let mut topology = engines::read(engine, context.workload, &pods, &outputs);
+    if engines::needs_probes(context.workload, &recognised)
         && let Some(gap) = context.index.gap(Resource::Probes)
     {
         // The engine only sees that output is missing, so the reason is added here.
@@ -25,9 +26,7 @@ pub(super) fn read(database: &DatabaseContext<'_>, criteria: &Criteria) -> (Reco
             set_unknown_reason(&mut topology.version, &gap.why);
         }
     }
-    for member in &mut topology.members {
-        member.obstacle = obstacle(member, &outputs);
-    }
+
     topology.authority = super::role_reset::authority(database, engine, &topology);
     if let Some(title) = &topology.title {
         recognised.title.clone_from(title);
@@ -35,22 +34,14 @@ pub(super) fn read(database: &DatabaseContext<'_>, criteria: &Criteria) -> (Reco
     if is_other_system(&recognised, &outputs) {
         // The members stay unknown, and thereby unsafe: it may still be the engine, in an image without its client.
         let by = format!("{}, but no client of {} in the container", recognised.by, recognised.title);
-        recognised = Recognised { by, ..engine::recognise(context.workload, Some("generic")).1 };
+        recognised = Recognised { by, ..engines::recognise(context.workload, Some(Engine::UNKNOWN.name)).1 };
     }
     (recognised, topology)
 }
 
-/// The obstacle of the probe that was to report the role. Another probe of the pod may fail without harm.
-fn obstacle(member: &Member, outputs: &[&ProbeOutput]) -> Option<Obstacle> {
-    let why = member.role.why()?;
-    let mut obstacles =
-        outputs.iter().filter(|output| output.pod == member.pod).filter_map(|output| output.obstacle.as_ref());
-    obstacles.find(|obstacle| why.contains(&obstacle.to_string())).cloned()
-}
-
 /// Whether ports are the only evidence of the engine, and no container has its client.
 fn is_other_system(recognised: &Recognised, outputs: &[&ProbeOutput]) -> bool {
-    recognised.by.starts_with("port")
+    recognised.is_by_ports
         && !outputs.is_empty()
         && outputs.iter().all(|output| matches!(output.obstacle, Some(Obstacle::NoProgram { .. })))
 }

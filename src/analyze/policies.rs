@@ -2,7 +2,7 @@
 
 use super::context::{DatabaseContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
-use crate::engine;
+use crate::engines;
 use crate::model::{ClaimPolicy, Code, ContainerSpec, EphemeralKind, Recognised, Resource, Severity, Topology};
 
 /// Images of databases, by the last part of their repository.
@@ -180,8 +180,8 @@ fn database_container<'a>(context: &SetContext<'a>, recognised: &Recognised) -> 
         container.name.as_str() != "mongos" && (DATABASE_IMAGES.contains(&base) || CACHE_IMAGES.contains(&base))
     };
     containers.iter().find(known).or_else(|| {
-        let engine = engine::by_name(&recognised.engine).filter(|engine| engine.name != "generic")?;
-        let name = engine::container(engine, context.workload, context.pods().next()?, None)?;
+        let engine = engines::by_name(&recognised.engine).filter(|engine| !engine.is_generic())?;
+        let name = engines::container(engine, context.workload, context.pods().next()?, None)?;
         containers.iter().find(|container| container.name == name)
     })
 }

@@ -10,7 +10,7 @@ use super::names;
 use super::scaled_away::external_source;
 use super::slots;
 use super::state::STARTUP_GRACE_SECONDS;
-use crate::engine;
+use crate::engines;
 use crate::model::{
     Answer, Code, DATABASE_ANNOTATION, Finding, Known, Member, Node, PodName, Recognised, Resource, Role, Severity,
     Topology,
@@ -454,7 +454,7 @@ pub(super) fn find_unresponsive(
     topology: &Topology,
     findings: &mut Findings,
 ) {
-    if !engine::needs_probes(context.workload, recognised) {
+    if !engines::needs_probes(context.workload, recognised) {
         return;
     }
     // A member on a failed node has a finding about its pod already.

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use serde::Serialize;
 
+use crate::engines;
 use crate::model::{
     ClaimName, Code, Database, Finding, Known, Lag, Namespace, NodeName, Objection, PodName, Recognised, Role,
     Sessions, Severity, SyncRule, SyncState, Uid, VolumeName, WorkloadName,
@@ -58,7 +59,8 @@ impl Report {
         if ready != replicas || !alarm.is_empty() {
             return Some(format!("{alarm}{ready}/{replicas} ready"));
         }
-        let unmeasured = self.rows.iter().find(|row| engine.engine != "generic" && row.role.value().is_none())?;
+        let unmeasured =
+            self.rows.iter().find(|row| !engines::is_generic(&engine.engine) && row.role.value().is_none())?;
         Some(format!("the role of {} is unknown", unmeasured.pod))
     }
 

@@ -3,7 +3,8 @@
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::replication::is_receiving;
 use super::{is_primary_label, is_replica_label};
-use crate::engine::{self, Engine, ProbeAnswers};
+use crate::engine::{Engine, ProbeAnswers};
+use crate::engines;
 use crate::model::{Authority, Member, Role, RoleVariable, Topology, Workload};
 use crate::phrase::list;
 
@@ -26,7 +27,7 @@ pub(super) fn risk(
     // Templates that set roles by ordinal make the first one the primary.
     let has_moved =
         if is_in_other_set { is_for_primary(set, primary_set) } else { primary_ordinal != set.first_ordinal };
-    let engine = engine::by_name(engine).filter(|_| (has_moved || is_detached) && topology.has_manual_roles())?;
+    let engine = engines::by_name(engine).filter(|_| (has_moved || is_detached) && topology.has_manual_roles())?;
     let promoter = engine.promoter.as_ref()?;
     if is_detached {
         return Some("it replicates from no member: it may restart as a second primary".to_owned());
@@ -34,7 +35,7 @@ pub(super) fn risk(
     if is_in_other_set {
         return Some("its template may be that of the primary: it may restart as a second one".to_owned());
     }
-    let container = engine::container(engine, set, ordinal.pod?, None)?;
+    let container = engines::container(engine, set, ordinal.pod?, None)?;
     let writers = set.init_writers(&container);
     let by_init = (!writers.is_empty()).then(|| format!("init container {}", list(&writers)));
     let unsaved = |answers: &ProbeAnswers<'_>| (promoter.unsaved_role)(answers, set, &ordinal.name, &container);
@@ -51,8 +52,8 @@ pub(super) fn saved_as_primary(
     ordinal: &OrdinalContext<'_>,
 ) -> Option<String> {
     topology.member(&ordinal.name)?.role.value().filter(|role| **role == Role::Replica)?;
-    let (set, known) = (context.workload, engine::by_name(engine)?);
-    let (promoter, container) = (known.promoter.as_ref()?, engine::container(known, set, ordinal.pod?, None)?);
+    let (set, known) = (context.workload, engines::by_name(engine)?);
+    let (promoter, container) = (known.promoter.as_ref()?, engines::container(known, set, ordinal.pod?, None)?);
     let why = with_answers(database, topology, |answers| {
         (promoter.saved_as_primary)(answers, set, &ordinal.name, &container)
     })?;
@@ -98,9 +99,7 @@ pub(super) fn authority(database: &DatabaseContext<'_>, engine: &Engine, topolog
         Some(RoleVariable { set: workload.name(), name: workload.role_variable()?.to_owned() })
     });
     match &engine.promoter {
-        Some(promoter) if with_answers(database, topology, promoter.has_failover_manager) => {
-            Authority::Manager(variable)
-        }
+        Some(promoter) if with_answers(database, topology, promoter.manager.is_active) => Authority::Manager(variable),
         Some(_) if !topology.is_peer_cluster() => variable.map_or(Authority::DataDirectory, Authority::Template),
         None if engine.is_generic() => Authority::Unknown,
         _ if topology.primaries().next().is_some() || topology.members.iter().any(|one| one.is_leader) => {

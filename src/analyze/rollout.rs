@@ -5,7 +5,7 @@ use super::findings::{Findings, Kind, RawFinding};
 use super::report::Rollout;
 use super::state;
 use super::{names, owners};
-use crate::engine;
+use crate::engines;
 use crate::model::{Code, PodManagement, Resource, Severity, Topology, UpdateStrategy};
 use crate::phrase;
 
@@ -76,7 +76,7 @@ pub(super) fn find(
         return;
     }
     let has_operator = owners::of(context.workload).is_some_and(|owner| owner.reverts && !owner.is_gitops);
-    let engine = engine::by_name(engine).filter(|engine| engine.is_verified && !has_operator);
+    let engine = engines::by_name(engine).filter(|engine| engine.is_verified && !has_operator);
     let command = engine.map(|_| context.command("stateful rollout {}", &[&context.workload.meta.name]));
     let outdated: Vec<String> = context
         .desired_ordinals()

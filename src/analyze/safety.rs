@@ -7,7 +7,8 @@ use super::node_access::{self, NodeAccess};
 use super::replication::{Leadership, ReplicationState};
 use super::report::{PodState, Rollout, Safe};
 use super::{pdbs, role_reset, rollout};
-use crate::engine::{self, Engine};
+use crate::engine;
+use crate::engines;
 use crate::model::ObjectionKind::{Permanent, Unknowable};
 use crate::model::{Code, Known, Member, Needs, Objection, PodManagement, Role, Rule, Topology};
 
@@ -274,7 +275,7 @@ impl SafetyCheck<'_, '_> {
             ));
         }
         let measured = format!("cluster role unknown ({why})");
-        found.push(if engine::by_name(self.engine).is_some_and(Engine::is_generic) {
+        found.push(if engines::is_generic(self.engine) {
             Rule::RoleUnconfirmed.objection(Unknowable, measured)
         } else if self.topology.has_manual_roles() && self.topology.primaries().count() == 1 {
             // A replica that rejects the password of the probe may need a restart.

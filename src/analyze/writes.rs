@@ -6,6 +6,7 @@ use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
 use super::index::selects_labels;
 use super::role_reset;
+use crate::engines;
 use crate::model::{Code, Role, Service, Severity, Topology, WRITES_ANNOTATION};
 use crate::phrase;
 
@@ -64,7 +65,7 @@ pub(super) fn find(
             .collect();
         for service in &misrouted {
             if services.insert(&service.meta.name) {
-                let why = if engine == "mariadb" {
+                let why = if engines::by_name(engine).is_some_and(|engine| engine.copies.accept_privileged_writes) {
                     "its clients cannot write, except privileged users, whose writes do not reach the primary"
                 } else {
                     "its clients cannot write"

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::{Collected, Probing, ReadRequest, skipped_gap};
 use crate::analyze::{Criteria, group_by_links};
 use crate::cluster::{Cluster, ClusterError};
-use crate::engine;
+use crate::engines;
 use crate::model::{
     Answer, ContainerName, Gap, NodeName, Obstacle, Pod, Probe, ProbeOutput, Resource, Snapshot, Uid, Workload,
     parse_ordinal,
@@ -215,10 +215,10 @@ fn pending_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<PendingProb
         return queries;
     }
     for (set, pod) in members(snapshot) {
-        let (engine, _) = engine::recognise(set, request.engine.as_deref());
+        let (engine, _) = engines::recognise(set, request.engine.as_deref());
         let running = |container: &ContainerName| pod.runs(container);
         let requested = request.container.as_deref();
-        let Some(container) = engine::container(engine, set, pod, requested).filter(running) else {
+        let Some(container) = engines::container(engine, set, pod, requested).filter(running) else {
             continue;
         };
         queries.extend(

@@ -127,7 +127,7 @@ pub async fn read_cluster(
         read_operator_pods(cluster, request, keep, &mut collected).await?;
     }
     if !request.hooks {
-        collected.snapshot.workloads.iter_mut().for_each(crate::engine::remove_probe_hooks);
+        collected.snapshot.workloads.iter_mut().for_each(crate::engines::remove_probe_hooks);
     }
     retain_requested(&mut collected, request)?;
     if needs_events(&collected.snapshot) {

@@ -40,7 +40,7 @@ pub struct Context {
 
 /// Accepts the names of the engines.
 fn engine_parser() -> PossibleValuesParser {
-    PossibleValuesParser::new(crate::engine::ENGINES.iter().map(|engine| engine.name))
+    PossibleValuesParser::new(crate::engines::ENGINES.iter().map(|engine| engine.name))
 }
 
 /// The flag of every command that can be refused.

@@ -9,7 +9,7 @@ use super::plan_input::{PlanArgs, find_workload, to_timeout};
 use super::status::Size;
 use crate::analyze::DEFAULT_MAX_LAG_BYTES;
 use crate::cluster::{Cluster, parse_duration};
-use crate::engine;
+use crate::engines;
 use crate::failure::{Failure, FailureKind};
 use crate::model::Pod;
 use crate::plan::WorkloadRef;
@@ -77,10 +77,10 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         Some(1..=MAX_ADDED) => {}
         Some(added) => return Err(usage(format!("one run adds at most {MAX_ADDED} members, not {added}"))),
     }
-    let (engine, _) = engine::recognise(&workload, criteria.engine.as_deref());
+    let (engine, _) = engines::recognise(&workload, criteria.engine.as_deref());
     let template = Pod { containers: workload.template.containers.clone(), ..Pod::default() };
-    let server = engine::container(engine, &workload, &template, input.container.as_deref());
-    let server = server.filter(|_| engine::needs_launch_settings(engine));
+    let server = engines::container(engine, &workload, &template, input.container.as_deref());
+    let server = server.filter(|_| engine.addition.needs_launch_settings());
     let build_plan = async || {
         let snapshot = input.read(context, &cluster, &criteria).await?;
         let replicas = input.situation(&snapshot, &criteria)?.replicas();
@@ -98,7 +98,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         let now = (context.now)();
         scale_up(&input.situation(&snapshot, &criteria)?, &request, run_id(now), now).map_err(|mut refusal| {
             // Most engines need this flag, so it is named with the other reasons and not after them.
-            let needs_flag = !change.unverified && !engine::is_addition_verified(engine);
+            let needs_flag = !change.unverified && !engine.addition.is_verified;
             refusal.objections.extend(needs_flag.then(|| unverified_objection(engine)));
             change.refusal_failure(&refusal)
         })

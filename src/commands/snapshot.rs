@@ -11,12 +11,13 @@ use super::engine_args::ProbeArgs;
 use super::namespace_args::parse_names;
 use crate::advise;
 use crate::analyze::{AnalysedDatabase, Analysis, Criteria, DEFAULT_MAX_LAG_BYTES};
+use crate::archive;
 use crate::cluster::{Cluster, Scope};
 use crate::collect::{Collected, Diagnostics, Keep, ReadRequest, probe_members, read_cluster, read_diagnostics};
+use crate::engines;
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Gap, ProbeOutput, Resource, Snapshot, Workload};
 use crate::ui::Written;
-use crate::{archive, engine};
 
 /// Arguments of `snapshot`.
 #[derive(Clone, Debug, clap::Args)]
@@ -122,7 +123,7 @@ fn redacted_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<ProbeOutpu
         let outputs =
             pods.iter().flat_map(|pod| snapshot.probes.iter().filter(|output| output.pod_uid == pod.meta.uid));
         let mut database = snapshot.around(&sets[0].meta.uid);
-        engine::redact(outputs.cloned().collect(), |outputs| {
+        engines::redact(outputs.cloned().collect(), |outputs| {
             database.probes = outputs;
             let AnalysedDatabase { mut reports, topology } = Analysis::new(&database, &criteria).database(&sets);
             advise::check_commands(&database, &criteria, request.container.as_deref(), &mut reports);

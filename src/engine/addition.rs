@@ -1,8 +1,8 @@
-//! Addition of a member: the types that engines share, and how the members of each engine join their cluster.
+//! Addition of a member: the types that engines share.
 
 use super::voting_group::non_member_finding;
-use super::{Engine, MemberServer, ProbeAnswers, etcd, mysql, postgres};
-use crate::model::{ClaimPolicy, Code, Finding, Objection, Pod, PodName, Rule, Severity, Workload};
+use super::{Engine, MemberServer, ProbeAnswers};
+use crate::model::{ClaimPolicy, Code, Finding, Objection, Pod, PodName, Severity, Workload};
 use crate::phrase::kubectl;
 use crate::plan::Step;
 
@@ -17,7 +17,7 @@ pub struct AdditionRequest<'a> {
     pub reuses_volume: bool,
     /// The current members.
     pub servers: &'a [MemberServer],
-    /// The commands, arguments and variables (`NAME=VALUE`) of the server and the init containers, if [`needs_launch_settings`]. They may contain secrets.
+    /// The commands, arguments and variables (`NAME=VALUE`) of the server and the init containers, if [`AdditionMethod::needs_launch_settings`]. They may contain secrets.
     pub launch_settings: &'a [String],
 }
 
@@ -49,70 +49,86 @@ pub struct Addition {
 
 impl Addition {
     /// Creates an addition without steps.
-    pub(super) fn new(old_volume: OldVolume) -> Self {
+    pub(crate) fn new(old_volume: OldVolume) -> Self {
         Self { objections: Vec::new(), old_volume, before: Vec::new(), after: Vec::new(), manual_command: None }
     }
 
     /// Adds a reason not to add the member.
-    pub(super) fn refuse(mut self, objection: Objection) -> Self {
+    pub(crate) fn refuse(mut self, objection: Objection) -> Self {
         self.objections.push(objection);
         self
     }
 }
 
-/// The engines whose removed members never start again on their volumes.
-const STALE_AFTER_REMOVAL: &[&str] = &["cassandra", "cockroachdb", "vault"];
-
-/// The commands that add a member, or revert a removal, if the pod template does not.
-const MANUAL_COMMANDS: &[(&str, &str)] = &[
-    ("citus", "SELECT citus_add_node(HOST, PORT)"),
-    ("clickhouse-keeper", "reconfig add"),
-    ("consul", "consul join"),
-    ("kafka", "kafka-metadata-quorum.sh add-controller"),
-    ("mongodb", "rs.add(HOST)"),
-    ("rabbitmq", "rabbitmqctl join_cluster"),
-    ("vault", "vault operator raft join"),
-    ("zookeeper", "reconfig -add"),
-];
-
-/// Plans the addition of a member, and returns the reasons against it.
-pub fn addition(engine: &Engine, answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
-    let (name, title) = (engine.name, engine.title);
-    let unknown = Addition::new(OldVolume::Unknown(format!("it is unknown whether {title} can use old data")));
-    let lists_only_pods = answers.topology.members_without_pod.value().is_some_and(Vec::is_empty);
-    let addition = match name {
-        "postgres" => postgres::addition(answers, request),
-        "etcd" => etcd::addition(answers, request),
-        "mysql" | "mariadb" if !request.reuses_volume && !answers.topology.is_peer_cluster() => {
-            mysql::check_own_writes(answers, &request.name).into_iter().fold(unknown, Addition::refuse)
-        }
-        "minio" => {
-            let measured = "a server pool of MinIO cannot grow";
-            let objection = Rule::Unsupported.permanent(measured).limit("its size is fixed");
-            unknown.refuse(objection.hint("add another server pool instead"))
-        }
-        _ if lists_only_pods && STALE_AFTER_REMOVAL.contains(&name) => {
-            Addition::new(OldVolume::Stale(format!("a removed member of {title} can rejoin only with an empty volume")))
-        }
-        _ => unknown,
-    };
-    Addition { manual_command: manual_command(name), ..addition }
+/// How the members of an engine join their cluster.
+pub struct AdditionMethod {
+    pub(crate) joining: Joining,
+    /// Whether it was tested on a real cluster, or needs nothing but Kubernetes.
+    pub is_verified: bool,
+    /// What a new member does unless its pod template, which is not inspected, makes it join.
+    pub risk: Option<&'static str>,
+    /// What to prepare before a removal, so that the member can be added again without an outage.
+    pub note: Option<&'static str>,
+    /// The command that adds a member, or reverts a removal, if the pod template does not.
+    pub(crate) manual_command: Option<&'static str>,
 }
 
-fn manual_command(engine: &str) -> Option<&'static str> {
-    MANUAL_COMMANDS.iter().find(|(name, _)| *name == engine).map(|(_, command)| *command)
+/// What makes a new member join.
+pub(crate) enum Joining {
+    /// Its pod template, unless this function objects.
+    Template(fn(&ProbeAnswers<'_>, &AdditionRequest<'_>) -> Option<Objection>),
+    /// Its pod template, but a removed member never starts again on its volume.
+    TemplateOnEmptyVolume,
+    /// The steps that this function plans.
+    Steps(fn(&ProbeAnswers<'_>, &AdditionRequest<'_>) -> Addition),
+}
+
+impl AdditionMethod {
+    pub(crate) const BY_TEMPLATE: Self = Self {
+        joining: Joining::Template(|_, _| None),
+        is_verified: false,
+        risk: Some("may start a cluster of its own"),
+        note: None,
+        manual_command: None,
+    };
+
+    /// An addition that was tested, and leaves no risk unchecked.
+    pub(crate) const VERIFIED: Self = Self { is_verified: true, risk: None, ..Self::BY_TEMPLATE };
+
+    /// The template makes a member join, or else a person with this command.
+    pub(crate) const fn by_template_or(manual_command: &'static str) -> Self {
+        Self { manual_command: Some(manual_command), ..Self::BY_TEMPLATE }
+    }
+
+    /// Whether it needs [`AdditionRequest::launch_settings`].
+    pub fn needs_launch_settings(&self) -> bool {
+        matches!(self.joining, Joining::Steps(_))
+    }
+
+    pub(super) fn plan(&self, title: &str, answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
+        let unknown = Addition::new(OldVolume::Unknown(format!("it is unknown whether {title} can use old data")));
+        let lists_only_pods = answers.topology.members_without_pod.value().is_some_and(Vec::is_empty);
+        match self.joining {
+            Joining::Steps(plan) => plan(answers, request),
+            Joining::Template(check) => check(answers, request).into_iter().fold(unknown, Addition::refuse),
+            Joining::TemplateOnEmptyVolume if lists_only_pods => Addition::new(OldVolume::Stale(format!(
+                "a removed member of {title} can rejoin only with an empty volume"
+            ))),
+            Joining::TemplateOnEmptyVolume => unknown,
+        }
+    }
 }
 
 /// The finding for a pod that runs outside its cluster, as after a removal and `kubectl scale`.
-pub(super) fn unlisted_member(engine: &str, pod: &PodName) -> Finding {
-    let command = manual_command(engine).map(|command| format!("; `{command}` adds it")).unwrap_or_default();
+pub(crate) fn unlisted_member(engine: &Engine, pod: &PodName) -> Finding {
+    let command = engine.addition.manual_command.map(|command| format!("; `{command}` adds it")).unwrap_or_default();
     non_member_finding(pod, "is running but is not in the cluster", &format!("it is no copy of the data{command}"))
 }
 
 /// The finding for a member that has not found the others, usually after it has started on an empty volume.
-pub(super) fn separate_cluster(engine: &str, pod: &PodName, evidence: &str) -> Finding {
+pub(crate) fn separate_cluster(engine: &Engine, pod: &PodName, evidence: &str) -> Finding {
     let subject = format!("pod/{pod}");
-    let command = manual_command(engine).map(|command| format!(" (`{command}`)")).unwrap_or_default();
+    let command = engine.addition.manual_command.map(|command| format!(" (`{command}`)")).unwrap_or_default();
     Finding::new(
         Severity::Critical,
         Code::SeparateCluster,
@@ -129,7 +145,7 @@ pub(super) fn separate_cluster(engine: &str, pod: &PodName, evidence: &str) -> F
 }
 
 /// The findings for pods outside the cluster that keep restarting, if a removed member does not start on its volume.
-pub(super) fn restarting_non_members<'a>(workload: &Workload, outside: impl Iterator<Item = &'a Pod>) -> Vec<Finding> {
+pub(crate) fn restarting_non_members<'a>(workload: &Workload, outside: impl Iterator<Item = &'a Pod>) -> Vec<Finding> {
     let pods: Vec<PodName> = outside.filter(|pod| pod.restarts() > 0).map(Pod::name).collect();
     let next = scale_back_command(workload, &pods);
     let why = "a decommissioned node does not start on its old volume; `kubectl stateful scale-up --delete-pvcs` adds it as a new one";
@@ -137,42 +153,8 @@ pub(super) fn restarting_non_members<'a>(workload: &Workload, outside: impl Iter
     pods.iter().map(finding).collect()
 }
 
-/// Whether the addition of a member was tested on a real cluster, or needs nothing but Kubernetes.
-pub fn is_addition_verified(engine: &Engine) -> bool {
-    ["postgres", "etcd", "generic"].contains(&engine.name)
-}
-
-/// Returns what a new member does unless its pod template, which is not inspected, makes it join.
-pub fn join_risk(engine: &Engine) -> Option<&'static str> {
-    match engine.name {
-        // Patroni finds its cluster by itself, and a server pool of MinIO cannot grow.
-        name if is_addition_verified(engine) || ["patroni", "minio"].contains(&name) => None,
-        "mariadb" | "mysql" | "redis" => Some("may start a second primary"),
-        "cassandra" => Some("may start a cluster of its own, or a seed, which joins without data"),
-        _ => Some("may start a cluster of its own"),
-    }
-}
-
-/// What to prepare before a removal, so that the member can be added again without an outage.
-pub fn addition_note(engine: &Engine) -> Option<&'static str> {
-    (engine.name == "etcd").then_some(
-        "scale-up needs initial-cluster-state=existing in the pod template: if that is missing, set it first, \
-         while a member can restart without a loss of quorum",
-    )
-}
-
-/// Whether a sole primary has all data. The other nodes of Citus, with their shards, may have no pods.
-pub fn has_full_copies(engine: &Engine) -> bool {
-    engine.name != "citus"
-}
-
-/// Whether an addition needs [`AdditionRequest::launch_settings`].
-pub fn needs_launch_settings(engine: &Engine) -> bool {
-    ["etcd", "postgres"].contains(&engine.name)
-}
-
 /// The command that stops pods which are no members. `None` if it would also stop a member, or delete PVCs.
-pub(super) fn scale_back_command(workload: &Workload, non_members: &[PodName]) -> Option<String> {
+pub(crate) fn scale_back_command(workload: &Workload, non_members: &[PodName]) -> Option<String> {
     let is_member = |ordinal: &u32| !non_members.contains(&workload.pod_name(*ordinal));
     let replicas = workload.ordinals().take_while(is_member).count();
     let is_safe = replicas > 0

@@ -4,11 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::model::{Answer, Known, Pod, ProbeOutput};
 
+/// Replaces free text in a snapshot.
+pub(crate) const REMOVED: &str = "(removed)";
+
 /// Longer error messages are truncated: they are shown in one cell, or at the end of a line.
 const MAX_REASON_CHARS: usize = 160;
 
 /// Returns the output of probe `id` in `pod`. The output of a failed command may be incomplete, so it is not used.
-pub(super) fn stdout_of<'a>(outputs: &[&'a ProbeOutput], pod: &Pod, id: &str) -> Result<&'a str, String> {
+pub(crate) fn stdout_of<'a>(outputs: &[&'a ProbeOutput], pod: &Pod, id: &str) -> Result<&'a str, String> {
     let is_match = |output: &&&ProbeOutput| output.pod.0 == pod.meta.name && output.id == id;
     match outputs.iter().find(is_match).map(|output| &output.answer) {
         None => Err("not queried".to_owned()),
@@ -27,7 +30,7 @@ fn error_text(exit_code: i32, stderr: &str) -> String {
 }
 
 /// Makes text from a server fit into an error message: no control characters, no repeated blanks, limited length.
-pub(super) fn one_line(text: &str) -> String {
+pub(crate) fn one_line(text: &str) -> String {
     let plain: String = text.chars().map(|letter| if letter.is_control() { ' ' } else { letter }).collect();
     // Backticks mark the commands that this program suggests.
     let plain = plain.replace('\u{60}', "'");
@@ -39,7 +42,7 @@ pub(super) fn one_line(text: &str) -> String {
 }
 
 /// Collects the sections of an output. A duplicate section means that two outputs were mixed up, so neither is used.
-pub(super) fn unique_by_name<K: Ord, V>(entries: impl IntoIterator<Item = (K, V)>) -> Result<BTreeMap<K, V>, String> {
+pub(crate) fn unique_by_name<K: Ord, V>(entries: impl IntoIterator<Item = (K, V)>) -> Result<BTreeMap<K, V>, String> {
     let mut sections = BTreeMap::new();
     for (name, text) in entries {
         if sections.insert(name, text).is_some() {
@@ -50,7 +53,7 @@ pub(super) fn unique_by_name<K: Ord, V>(entries: impl IntoIterator<Item = (K, V)
 }
 
 /// Returns the version if all members have the same; `probe_error` is the reason why a member reported none.
-pub(super) fn common_value<'v>(
+pub(crate) fn common_value<'v>(
     versions: impl IntoIterator<Item = &'v str>,
     probe_error: Option<&str>,
 ) -> Known<String> {

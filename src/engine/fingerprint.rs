@@ -1,8 +1,9 @@
 //! How a workload's engine is recognised, and which container runs it.
 
-use std::collections::BTreeMap;
+use std::fmt;
 
-use super::postgres::{describe_image, split_name};
+use itertools::Itertools;
+
 use crate::model::{ContainerName, ContainerSpec, Pod, Workload};
 
 /// Words in the image or container names of systems that have the ports of a supported engine.
@@ -21,47 +22,90 @@ const OTHER_SYSTEMS: &[&str] = &[
 ];
 
 /// Whether the ports of a container are no evidence of an engine, because its image or name is that of another system.
-pub(super) fn is_other_system(container: &ContainerSpec) -> bool {
+pub(crate) fn is_other_system(container: &ContainerSpec) -> bool {
     let (image, name) = (split_name(container.image_base()), split_name(container.name.as_str()));
     image.iter().chain(&name).any(|word| OTHER_SYSTEMS.contains(&word.as_str()))
 }
 
+/// What shows that a workload runs an engine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Evidence {
+    /// Its name and tag, without the registry.
+    Image(String),
+    /// Its key and value.
+    Label(&'static str, String),
+    /// The weakest evidence: other systems use the same ports.
+    Ports(Vec<u16>),
+    Variable(String),
+    Other(&'static str),
+}
+
+impl Evidence {
+    pub(crate) fn image(container: &ContainerSpec) -> Self {
+        let tag = container.image_tag().map(|tag| format!(":{tag}")).unwrap_or_default();
+        Self::Image(format!("{}{tag}", container.image_base()))
+    }
+
+    /// Finds one of these labels on a workload or its pods: the key, and the value if the key alone is ambiguous.
+    pub(crate) fn label(workload: &Workload, labels: &[(&'static str, Option<&str>)]) -> Option<Self> {
+        labels.iter().find_map(|(key, required)| {
+            let value = workload.meta.labels.get(*key).or_else(|| workload.template.labels.get(*key))?;
+            required.is_none_or(|required| required == value).then(|| Self::Label(key, value.clone()))
+        })
+    }
+}
+
+impl fmt::Display for Evidence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Image(image) => write!(f, "image {image}"),
+            Self::Label(key, value) => write!(f, "label {key}={value}"),
+            Self::Ports(ports) => {
+                let noun = if ports.len() == 1 { "port" } else { "ports" };
+                write!(f, "{noun} {}", ports.iter().join(" and "))
+            }
+            Self::Variable(name) => write!(f, "variable {name}"),
+            Self::Other(text) => f.write_str(text),
+        }
+    }
+}
+
 /// How an engine is recognised.
-pub(super) trait Recognition: Sync {
+pub(crate) trait Recognition: Sync {
     /// Returns the evidence that the workload runs the engine.
-    fn recognise(&self, workload: &Workload) -> Option<String>;
+    fn recognise(&self, workload: &Workload) -> Option<Evidence>;
 
     /// Returns the container of a pod that runs the engine.
     fn container(&self, pod: &Pod) -> Option<ContainerName>;
 }
 
 /// The characteristics of an engine.
-pub(super) struct Fingerprint {
+pub(crate) struct Fingerprint {
     /// Labels: the key, and the value if the key alone is ambiguous.
-    pub(super) labels: &'static [(&'static str, Option<&'static str>)],
+    pub(crate) labels: &'static [(&'static str, Option<&'static str>)],
     /// Words in the image name of a server.
-    pub(super) images: &'static [&'static str],
+    pub(crate) images: &'static [&'static str],
     /// Words in the image or container name of tools around a server: exporters, operators.
-    pub(super) sidecars: &'static [&'static str],
+    pub(crate) sidecars: &'static [&'static str],
     /// Pairs of ports that only a server declares together. Each port alone is ambiguous.
-    pub(super) ports: &'static [[u16; 2]],
+    pub(crate) ports: &'static [[u16; 2]],
     /// Environment variables that only a server has.
-    pub(super) variables: &'static [&'static str],
+    pub(crate) variables: &'static [&'static str],
 }
 
 impl Recognition for Fingerprint {
     /// Returns the characteristic that identifies the engine. The image is checked first, because it is the most specific.
-    fn recognise(&self, workload: &Workload) -> Option<String> {
+    fn recognise(&self, workload: &Workload) -> Option<Evidence> {
         let servers: Vec<_> =
             workload.template.containers.iter().filter(|container| !self.is_sidecar(container)).collect();
-        let image = || servers.iter().find(|container| self.has_image(container)).map(|server| describe_image(server));
-        let label = || self.label(&[&workload.meta.labels, &workload.template.labels]).filter(|_| !servers.is_empty());
+        let image = || servers.iter().find(|container| self.has_image(container)).map(|server| Evidence::image(server));
+        let label = || Evidence::label(workload, self.labels).filter(|_| !servers.is_empty());
         let port = || servers.iter().filter(|one| !is_other_system(one)).find_map(|one| self.declared_ports(one));
         let variable = || servers.iter().find_map(|container| self.variable(container));
         image()
             .or_else(label)
-            .or_else(|| port().map(|[one, other]| format!("ports {one} and {other}")))
-            .or_else(|| variable().map(|name| format!("variable {name}")))
+            .or_else(|| port().map(|ports| Evidence::Ports(ports.into())))
+            .or_else(|| variable().map(|name| Evidence::Variable(name.to_owned())))
     }
 
     /// Returns the server's container: by image and ports, by image, by ports, and finally the only container.
@@ -79,12 +123,8 @@ impl Recognition for Fingerprint {
 }
 
 impl Fingerprint {
-    fn label(&self, labels: &[&BTreeMap<String, String>]) -> Option<String> {
-        self.labels.iter().find_map(|(key, required)| {
-            let value = labels.iter().find_map(|labels| labels.get(*key))?;
-            required.is_none_or(|required| required == value).then(|| format!("label {key}={value}"))
-        })
-    }
+    /// It matches no workload.
+    pub(crate) const NONE: Self = Self { labels: &[], images: &[], sidecars: &[], ports: &[], variables: &[] };
 
     fn has_image(&self, container: &ContainerSpec) -> bool {
         split_name(container.image_base()).iter().any(|word| self.images.contains(&word.as_str()))
@@ -102,4 +142,13 @@ impl Fingerprint {
     fn variable<'c>(&self, container: &'c ContainerSpec) -> Option<&'c str> {
         container.env_names.iter().map(String::as_str).find(|name| self.variables.contains(name))
     }
+}
+
+/// Splits a name into lower-case words without trailing version digits.
+pub(crate) fn split_name(name: &str) -> Vec<String> {
+    let strip_version = |word: &str| word.trim_end_matches(|letter: char| letter.is_ascii_digit()).to_ascii_lowercase();
+    name.split(|letter: char| !letter.is_ascii_alphanumeric())
+        .map(strip_version)
+        .filter(|word| !word.is_empty())
+        .collect()
 }

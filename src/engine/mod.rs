@@ -1,92 +1,41 @@
-//! Database engines: how each is recognised, queried and changed.
+//! What a database engine must provide, and the building blocks that engines share. The engines themselves are in [`crate::engines`].
 //!
 //! An engine does no I/O. It returns the commands to run in a container ([`Engine::probes`]) and parses their output ([`Engine::read`]).
-//! A new engine needs one module here and one entry in the list below.
 
-use crate::model::{ContainerName, Pod, PodName, Probe, ProbeOutput, Recognised, Topology, Verdict, Workload};
-use crate::plan::{EngineCheck, Step};
+pub(crate) mod addition;
+pub(crate) mod answer;
+pub(crate) mod fingerprint;
+pub(crate) mod operation;
+pub(crate) mod peers;
+pub(crate) mod promotion;
+pub(crate) mod rebuild;
+pub(crate) mod removal;
+mod restart;
+pub(crate) mod script;
+pub(crate) mod sections;
+pub(crate) mod shortage;
+pub(crate) mod unserved;
+pub(crate) mod voting_group;
+
+use crate::model::{Answer, ContainerName, Obstacle, Pod, PodName, Probe, ProbeOutput, Topology, Verdict, Workload};
+use crate::plan::EngineCheck;
 use fingerprint::Recognition;
-use removal::RemovalMethod;
 
-mod addition;
-mod answer;
-mod cassandra;
-mod citus;
-mod clickhouse;
-mod cockroachdb;
-mod consul;
-mod elasticsearch;
-mod etcd;
-mod fingerprint;
-mod generic;
-mod hooks;
-mod kafka;
-mod minio;
-mod mongodb;
-mod mysql;
-mod nats;
-mod operation;
-mod patroni;
-mod peers;
-mod postgres;
-mod promotion;
-mod rabbitmq;
-mod rebuild;
-mod redact;
-mod redis;
-mod removal;
-mod rethinkdb;
-mod script;
-mod sections;
-mod shortage;
-mod unserved;
-mod vault;
-mod voting_group;
-mod yugabytedb;
-mod zookeeper;
-
-pub use addition::{
-    Addition, AdditionRequest, OldVolume, addition, addition_note, has_full_copies, is_addition_verified, join_risk,
-    needs_launch_settings,
-};
-pub use etcd::{member_id_query, with_member_id};
-pub use hooks::{hook_argv, is_hook, remove_probe_hooks};
-pub use operation::{argv, hosts, is_cleanup, is_pipe};
+pub(crate) use addition::Joining;
+pub use addition::{Addition, AdditionMethod, AdditionRequest, OldVolume};
+pub use fingerprint::Evidence;
+pub use operation::IdLookup;
+pub(crate) use operation::Operations;
 pub use promotion::{
-    DataLoss, FailedPrimary, MemberServer, OldPrimary, Promoter, Promotion, PromotionRequest, Redirect, Rejoin,
-    RepairRequest, SwitchoverPath,
+    DataLoss, FailedPrimary, FailoverManager, MemberServer, OldPrimary, Promoter, Promotion, PromotionRequest,
+    Redirect, Rejoin, RepairRequest, SwitchoverPath,
 };
-pub use rebuild::{Rebuild, RebuildRequest, is_rebuild_verified};
-pub use redact::redact;
-pub use removal::{Maintenance, ProbeAnswers, Removal, RemovalRequest};
+pub(crate) use rebuild::Resync;
+pub use rebuild::{Rebuild, RebuildRequest};
+pub(crate) use removal::RemovalMethod;
+pub use removal::{ProbeAnswers, Removal, RemovalRequest};
+pub use restart::{Maintenance, Restart};
 pub use shortage::blockers;
-
-/// All engines, in the order of recognition. `generic` accepts every workload and is last.
-pub const ENGINES: &[&Engine] = &[
-    &patroni::ENGINE,
-    &citus::ENGINE,
-    &postgres::ENGINE,
-    &mysql::MARIADB,
-    &mysql::MYSQL,
-    &yugabytedb::ENGINE,
-    &cassandra::ENGINE,
-    &elasticsearch::ENGINE,
-    &redis::ENGINE,
-    &etcd::ENGINE,
-    &zookeeper::ENGINE,
-    &zookeeper::KEEPER,
-    &consul::ENGINE,
-    &vault::ENGINE,
-    &rethinkdb::ENGINE,
-    &mongodb::ENGINE,
-    &cockroachdb::ENGINE,
-    &kafka::ENGINE,
-    &rabbitmq::ENGINE,
-    &nats::ENGINE,
-    &minio::ENGINE,
-    &clickhouse::ENGINE,
-    &generic::ENGINE,
-];
 
 /// A database engine: its characteristics, and functions of its module.
 pub struct Engine {
@@ -98,59 +47,87 @@ pub struct Engine {
     pub is_verified: bool,
     /// Whether the members of one cluster can run in several StatefulSets. Otherwise each StatefulSet is a database.
     pub spans_statefulsets: bool,
-    /// How to move leaders manually, as a sentence.
-    pub leader_transfer_hint: Option<&'static str>,
+    pub copies: Copies,
+    pub fixed_settings: FixedSettings,
+
+    pub(crate) recognition: &'static dyn Recognition,
+    /// The usual ports on which its servers reach each other, if they may run in the pods of another database.
+    pub(crate) quorum_ports: &'static [u16],
+    pub(crate) probes: fn(&Workload, &Pod, &ContainerName) -> Vec<Probe>,
+    /// The IDs of the probes from which the role of a member is read, in that order. Its other probes may fail without harm.
+    pub(crate) role_probes: &'static [&'static str],
+    pub(crate) read: fn(&Workload, &[&Pod], &[&ProbeOutput]) -> Topology,
+    /// Returns the output of the probe with this ID without the free text that `status` would show; `None` if it has none.
+    pub(crate) without_free_text: fn(&str, &str) -> Option<String>,
+
+    /// The commands that its steps run.
+    pub(crate) operations: Operations,
+    pub restart: Restart,
+    pub addition: AdditionMethod,
+    pub(crate) removal: RemovalMethod,
+    pub(crate) resync: Resync,
     /// Switchover and failover; `None` if `promote` does not support them.
     pub promoter: Option<Promoter>,
-    /// Plans the steps around a short downtime, after which the member restarts on another node with its volumes. Excludes the member's
-    /// own shutdown handling, and does not check that it is safe to stop.
-    pub maintenance: fn(&ProbeAnswers<'_>, &RemovalRequest<'_>) -> Maintenance,
-    /// Plans the step that takes a member out of service before a restart, if its shutdown does not do that. A new pod serves again.
-    pub drain: fn(&ProbeAnswers<'_>, &MemberServer) -> Option<Step>,
-    /// Why the other members may lose data if a member whose node is down starts again with its volumes.
-    pub restart_risk: fn(&ProbeAnswers<'_>, &PodName) -> Option<String>,
-    /// The state that every restart of a server loses, if it is not measured.
-    pub restart_note: Option<&'static str>,
-    /// The script that makes the server of an evicted pod stop cleanly, if SIGTERM does not. `restart_note` announces it.
-    shutdown: Option<&'static str>,
-    recognition: &'static dyn Recognition,
-    probes: fn(&Workload, &Pod, &ContainerName) -> Vec<Probe>,
-    read: fn(&Workload, &[&Pod], &[&ProbeOutput]) -> Topology,
-    removal: RemovalMethod,
-    resync: Resync,
+    /// How to move leaders manually, as a sentence.
+    pub leader_transfer_hint: Option<&'static str>,
 }
 
-/// Whether a member that starts with empty volumes gets its data from the others.
-enum Resync {
-    /// It does not, for this reason.
-    Never(&'static str),
-    /// See [`Engine::rebuild`].
-    Planned(fn(&ProbeAnswers<'_>, &RebuildRequest<'_>) -> Rebuild),
+/// How far the members are copies of each other.
+pub struct Copies {
+    /// Whether a sole primary has all data. Otherwise other shards may be on servers without pods.
+    pub are_full: bool,
+    /// Whether privileged users can write to a replica.
+    pub accept_privileged_writes: bool,
+    pub follow_empty: FollowEmpty,
 }
 
-/// Systems that may run in the pods of another database, with the usual ports on which their servers reach each other.
-const QUORUM_PORTS: [(&str, &[u16]); 3] =
-    [("etcd", &[2380]), ("zookeeper", &[3888]), ("clickhouse-keeper", &[9234, 9444])];
+/// Which member makes the others delete their data if it starts empty.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FollowEmpty {
+    /// None: they refuse to follow it.
+    Never,
+    Primary,
+    /// A peer that has started a cluster alone.
+    FirstPeer,
+}
+
+impl Copies {
+    pub(crate) const USUAL: Self =
+        Self { are_full: true, accept_privileged_writes: false, follow_empty: FollowEmpty::Never };
+}
+
+/// The settings of a server that do not follow the size of its container.
+pub struct FixedSettings {
+    pub memory: &'static str,
+    pub cpu: &'static str,
+}
+
+impl FixedSettings {
+    pub(crate) const JVM: Self = Self { memory: "the heap of the JVM", cpu: "its thread pools" };
+}
 
 impl Engine {
     /// The defaults: nothing is read, and every change that depends on the engine is refused.
-    const UNKNOWN: Self = Self {
+    pub(crate) const UNKNOWN: Self = Self {
         name: "generic",
         title: "generic",
         is_verified: false,
         spans_statefulsets: true,
-        leader_transfer_hint: None,
-        promoter: None,
-        maintenance: |_, _| Maintenance::default(),
-        drain: |_, _| None,
-        restart_risk: |_, _| None,
-        restart_note: None,
-        shutdown: None,
-        recognition: &generic::AnyWorkload,
+        copies: Copies::USUAL,
+        fixed_settings: FixedSettings { memory: "its caches", cpu: "its threads" },
+        recognition: &fingerprint::Fingerprint::NONE,
+        quorum_ports: &[],
         probes: |_, _, _| Vec::new(),
+        role_probes: &[],
         read: |_, pods, _| Topology::unknown(pods.iter().map(|pod| pod.name()), "no engine to query"),
+        without_free_text: |_, _| None,
+        operations: Operations::NONE,
+        restart: Restart::PLAIN,
+        addition: AdditionMethod::BY_TEMPLATE,
         removal: RemovalMethod::Manual("remove it with the engine's own commands first"),
         resync: Resync::Never("it is unknown whether an empty member resyncs from the others"),
+        promoter: None,
+        leader_transfer_hint: None,
     };
 
     /// Whether it stands for a system that is not known, and so has no way to query roles.
@@ -158,8 +135,8 @@ impl Engine {
         self.name == Self::UNKNOWN.name
     }
 
-    /// Returns the evidence that the workload runs this engine, such as "image postgres:15".
-    pub fn recognise(&self, workload: &Workload) -> Option<String> {
+    /// Returns the evidence that the workload runs this engine.
+    pub fn recognise(&self, workload: &Workload) -> Option<Evidence> {
         self.recognition.recognise(workload)
     }
 
@@ -170,7 +147,7 @@ impl Engine {
 
     /// The command that makes the server of a terminating pod stop cleanly; `None` if the stop signal is enough.
     pub fn shutdown_command(&self) -> Option<Vec<String>> {
-        self.shutdown.map(|script| script::probe_argv(script, &[]))
+        self.restart.shutdown.map(|script| script::probe_argv(script, &[]))
     }
 
     /// Returns the probes for a pod, to be run in `container`.
@@ -183,11 +160,18 @@ impl Engine {
     /// Never fails: incomplete, mixed-up or missing output becomes an unknown value with its reason. `pods` are those of the database,
     /// in the order of StatefulSets and ordinals; `workload` is the first StatefulSet, and `outputs` has only the output of these pods.
     pub fn read(&self, workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-        let others = QUORUM_PORTS.iter().filter(|(engine, ..)| self.name != *engine && self.name != "generic");
-        others.fold((self.read)(workload, pods, outputs), |topology, (engine, ports)| {
-            let why = format!("the pod also runs {engine}, whose quorum is checked with that value of --engine");
-            removal::with_other_server(topology, workload, ports, &why)
-        })
+        let mut topology = (self.read)(workload, pods, outputs);
+        for member in topology.members.iter_mut().filter(|member| member.role.value().is_none()) {
+            member.obstacle = self.obstacle(&member.pod, outputs);
+        }
+        topology
+    }
+
+    /// The obstacle of the probe that has failed to report the role.
+    fn obstacle(&self, pod: &PodName, outputs: &[&ProbeOutput]) -> Option<Obstacle> {
+        let output = |id: &&str| outputs.iter().find(|output| output.pod == *pod && output.id == *id);
+        let mut of_role = self.role_probes.iter().filter_map(output);
+        of_role.find(|output| !matches!(output.answer, Answer::Ended { exit_code: 0, .. }))?.obstacle.clone()
     }
 
     /// Plans the removal of a member, and returns the reasons against it.
@@ -233,46 +217,17 @@ impl Engine {
     pub fn rebuild(&self, answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
         match self.resync {
             Resync::Never(why) => Rebuild::refused(removal::no_resync(why)),
-            Resync::Planned(plan) => plan(answers, request),
+            Resync::Planned(plan) | Resync::Verified(plan) => plan(answers, request),
         }
     }
+
+    /// Whether a rebuild was tested on a real cluster.
+    pub fn is_rebuild_verified(&self) -> bool {
+        matches!(self.resync, Resync::Verified(_))
+    }
+
+    /// Plans the addition of a member, and returns the reasons against it.
+    pub fn addition(&self, answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
+        Addition { manual_command: self.addition.manual_command, ..self.addition.plan(self.title, answers, request) }
+    }
 }
-
-/// The annotation of a StatefulSet with its engine.
-pub const ENGINE_ANNOTATION: &str = "kubectl-stateful.io/engine";
-
-/// The annotation of a StatefulSet with the container in which probes run.
-pub const CONTAINER_ANNOTATION: &str = "kubectl-stateful.io/container";
-
-/// Returns an engine by name.
-pub fn by_name(name: &str) -> Option<&'static Engine> {
-    ENGINES.iter().copied().find(|engine| engine.name == name)
-}
-
-/// Determines the engine of a workload: the one that the user names, then the annotation, then the first that recognises it.
-///
-/// # Panics
-/// Never: `generic` accepts every workload.
-pub fn recognise(workload: &Workload, requested: Option<&str>) -> (&'static Engine, Recognised) {
-    let annotated = workload.meta.annotations.get(ENGINE_ANNOTATION).map(String::as_str);
-    let named = [(requested, "--engine"), (annotated, "annotation kubectl-stateful.io/engine")];
-    let explicit = named.into_iter().find_map(|(name, by)| Some((by_name(name?)?, by.to_owned())));
-    let (engine, by) = explicit
-        .or_else(|| ENGINES.iter().find_map(|engine| Some((*engine, engine.recognise(workload)?))))
-        .expect("generic accepts every workload");
-    (engine, Recognised { engine: engine.name.to_owned(), title: engine.title.to_owned(), by })
-}
-
-/// Whether the members can be queried. Otherwise only labels are read.
-pub fn needs_probes(workload: &Workload, recognised: &Recognised) -> bool {
-    recognised.engine != generic::ENGINE.name || hooks::declares_probes(workload)
-}
-
-/// Determines the container for probes: the one that the user names, then the annotation, then the engine's choice.
-pub fn container(engine: &Engine, workload: &Workload, pod: &Pod, requested: Option<&str>) -> Option<ContainerName> {
-    let annotated = workload.meta.annotations.get(CONTAINER_ANNOTATION).map(String::as_str);
-    requested.or(annotated).map(ContainerName::from).or_else(|| engine.container(pod))
-}
-
-#[cfg(test)]
-mod tests;

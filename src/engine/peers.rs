@@ -7,30 +7,30 @@ use crate::model::{
 };
 
 /// The state of one member.
-pub(super) struct Peer {
+pub(crate) struct Peer {
     /// The engine's name of the member.
-    pub(super) name: String,
+    pub(crate) name: String,
     /// Whether it takes part in the cluster.
-    pub(super) serves: bool,
+    pub(crate) serves: bool,
     /// Its state in the engine's own term; `None` if there is nothing to add to `serves`.
-    pub(super) shown_as: Option<String>,
+    pub(crate) shown_as: Option<String>,
     /// Its part of the cluster's data.
-    pub(super) share: Option<String>,
+    pub(crate) share: Option<String>,
     /// The number of client connections.
-    pub(super) connections: Known<u32>,
+    pub(crate) connections: Known<u32>,
     /// The server's version.
-    pub(super) version: Known<String>,
+    pub(crate) version: Known<String>,
     /// Whether it has neither data nor a vote any more.
-    pub(super) is_removed: Known<bool>,
+    pub(crate) is_removed: Known<bool>,
     /// The parts of which it has a copy, as it reports them.
-    pub(super) parts: Vec<Part>,
+    pub(crate) parts: Vec<Part>,
     /// Other reasons not to take it down.
-    pub(super) objections: Vec<Objection>,
+    pub(crate) objections: Vec<Objection>,
 }
 
 impl Peer {
     /// Creates a member that takes part in the cluster, and of which nothing else is known.
-    pub(super) fn named(name: String) -> Self {
+    pub(crate) fn named(name: String) -> Self {
         Self {
             name,
             serves: true,
@@ -46,7 +46,7 @@ impl Peer {
 }
 
 /// Builds the topology from the state of each member.
-pub(super) fn topology(pods: &[&Pod], read: impl Fn(&Pod) -> Result<Peer, String>) -> Topology {
+pub(crate) fn topology(pods: &[&Pod], read: impl Fn(&Pod) -> Result<Peer, String>) -> Topology {
     let members: Vec<(&Pod, Result<Peer, String>)> = pods.iter().map(|pod| (*pod, read(pod))).collect();
     let known = || members.iter().filter_map(|(pod, member)| Some((*pod, member.as_ref().ok()?)));
     Topology {
@@ -63,7 +63,7 @@ pub(super) fn topology(pods: &[&Pod], read: impl Fn(&Pod) -> Result<Peer, String
 
 /// Adds an objection to all other members for each member that was queried and did not respond: the others may take a minute to report it
 /// as down.
-pub(super) fn unresponsive_peers(members: &[Member], outputs: &[&ProbeOutput]) -> Vec<Objection> {
+pub(crate) fn unresponsive_peers(members: &[Member], outputs: &[&ProbeOutput]) -> Vec<Objection> {
     let was_probed = |peer: &&Member| outputs.iter().any(|output| output.pod == peer.pod);
     let responded = |peer: &&Member| peer.role.value().is_some();
     let unresponsive = members.iter().filter(was_probed).filter_map(|peer| Some((&peer.pod, peer.role.why()?)));

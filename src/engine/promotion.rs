@@ -10,9 +10,9 @@ pub struct Promoter {
     /// The port for clients, if a container declares none.
     pub default_port: u16,
     /// See [`Engine::promotion`](super::Engine::promotion).
-    pub(super) plan: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Promotion,
+    pub(crate) plan: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Promotion,
     /// Evaluates a check; `None` if it is not one of a promotion.
-    pub(super) judge: fn(&EngineCheck, &ProbeAnswers<'_>) -> Option<Verdict>,
+    pub(crate) judge: fn(&EngineCheck, &ProbeAnswers<'_>) -> Option<Verdict>,
     /// Returns the probe for data that exists only on the old primary: a read-only command in its container. `None` if no command can run
     /// there, or if there cannot be such data.
     pub measure_data_loss: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Option<Probe>,
@@ -23,23 +23,40 @@ pub struct Promoter {
     pub disconnect_clients: fn() -> Option<Operation>,
     /// Returns the primary that a candidate would replace, if there are several primaries, each for a part of the data.
     pub shard_primary_of: fn(&ProbeAnswers<'_>, &PodName) -> Option<PodName>,
-    /// Whether a failover manager (Patroni, Sentinel) decides who accepts writes. A failed primary that restarts then need not be fenced.
-    pub has_failover_manager: fn(&ProbeAnswers<'_>) -> bool,
-    /// Refuses a promotion because a failover manager that cannot be asked decides the roles.
-    pub other_manager: fn(&ProbeAnswers<'_>) -> Option<Objection>,
+    pub manager: FailoverManager,
     /// Returns why the server in a container may lose its role when its pod is recreated.
     pub unsaved_role: fn(&ProbeAnswers<'_>, &Workload, &PodName, &ContainerName) -> Option<String>,
     /// The evidence that the volume of a replica has the configuration of a primary, as after a manual switchover.
     pub saved_as_primary: fn(&ProbeAnswers<'_>, &Workload, &PodName, &ContainerName) -> Option<String>,
-    /// Returns the checks that the failover manager is not about to replace a primary. Only then may the fence of an abandoned run end.
+}
+
+/// The part of an engine that can decide by itself who accepts writes: Patroni, Sentinel, Group Replication.
+pub struct FailoverManager {
+    /// Whether it decides in this database. A failed primary that restarts then need not be fenced.
+    pub is_active: fn(&ProbeAnswers<'_>) -> bool,
+    /// Whether it also decides if an operator has created the StatefulSet.
+    pub overrules_operator: bool,
+    /// Refuses a promotion because a failover manager that cannot be asked decides the roles.
+    pub check_no_other: fn(&ProbeAnswers<'_>) -> Option<Objection>,
+    /// Returns the checks that it is not about to replace a primary. Only then may the fence of an abandoned run end.
     pub stays_primary: fn(&MemberServer) -> Vec<Check>,
     /// The hint for a failover that is refused because too few members are up.
     pub quorum_loss_hint: fn(&ProbeAnswers<'_>) -> Option<&'static str>,
 }
 
+impl FailoverManager {
+    pub(crate) const NONE: Self = Self {
+        is_active: |_| false,
+        overrules_operator: false,
+        check_no_other: |_| None,
+        stays_primary: |_| Vec::new(),
+        quorum_loss_hint: |_| None,
+    };
+}
+
 impl Promoter {
     /// Creates the functions of an engine with one primary and no failover manager.
-    pub(super) const fn new(
+    pub(crate) const fn new(
         plan: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Promotion,
         default_port: u16,
     ) -> Self {
@@ -51,12 +68,9 @@ impl Promoter {
             repair: |_, _| None,
             disconnect_clients: || None,
             shard_primary_of: |_, _| None,
-            has_failover_manager: |_| false,
-            other_manager: |_| None,
+            manager: FailoverManager::NONE,
             unsaved_role: |_, _, _, _| None,
             saved_as_primary: |_, _, _, _| None,
-            stays_primary: |_| Vec::new(),
-            quorum_loss_hint: |_| None,
         }
     }
 }
@@ -73,7 +87,7 @@ pub struct MemberServer {
 
 impl MemberServer {
     /// The hint for replicas that do not replicate from this primary.
-    pub(super) fn repair_hint(&self) -> String {
+    pub(crate) fn repair_hint(&self) -> String {
         format!("`{}` makes all members replicate from it", command("promote --to {}", &[&self.pod.name]))
     }
 
@@ -84,7 +98,7 @@ impl MemberServer {
     }
 
     /// A step that takes the member out of service before its restart, and can be repeated.
-    pub(super) fn drain(&self, description: String, operation: Operation, undo: Undo) -> Step {
+    pub(crate) fn drain(&self, description: String, operation: Operation, undo: Undo) -> Step {
         Step::idempotent(self.command(description, operation), undo, Timeout::seconds(300))
     }
 
@@ -180,7 +194,7 @@ pub struct FailedPrimary {
 
 impl FailedPrimary {
     /// Why no command can run in its pod.
-    pub(super) fn why_unmeasurable(&self) -> String {
+    pub(crate) fn why_unmeasurable(&self) -> String {
         if self.node_ready {
             format!("no container is running in {}", self.pod)
         } else {
@@ -189,7 +203,7 @@ impl FailedPrimary {
     }
 
     /// Refuses a failover with a member that cannot replicate from the candidate. The override leaves it out.
-    pub(super) fn diverged_replica(name: &str, evidence: &str) -> Objection {
+    pub(crate) fn diverged_replica(name: &str, evidence: &str) -> Objection {
         let rule = "it may have data that the candidate does not have, and cannot replicate from it";
         Rule::Diverged
             .permanent(format!("{name} {evidence}"))
@@ -199,7 +213,7 @@ impl FailedPrimary {
     }
 
     /// Refuses a failover while a replica is connected to the failed primary. `timeout` names the setting after which a dead connection ends.
-    pub(super) fn still_connected(&self, replica: &str, timeout: &str) -> Objection {
+    pub(crate) fn still_connected(&self, replica: &str, timeout: &str) -> Objection {
         let (pod, node) = (&self.pod, &self.node.name);
         let objection = |rule: String| {
             Rule::PrimaryResponds.transient(format!("{replica} still reports a connection to {pod}")).limit(rule).hint(
@@ -287,7 +301,7 @@ pub struct RepairRequest<'a> {
 
 impl RepairRequest<'_> {
     /// Reads the states of the primary and of the replicas.
-    pub(super) fn read_all<T>(
+    pub(crate) fn read_all<T>(
         &self,
         read: impl Fn(&MemberServer) -> Option<T>,
     ) -> Option<(T, Vec<(&MemberServer, T)>)> {
@@ -297,7 +311,7 @@ impl RepairRequest<'_> {
 
     /// Refuses a promotion while a member is configured to replicate from a server outside the StatefulSet, or from a member that was
     /// scaled away: that server may be the primary.
-    pub(super) fn check_upstream(
+    pub(crate) fn check_upstream(
         &self,
         answers: &ProbeAnswers<'_>,
         member: &MemberServer,
@@ -325,15 +339,15 @@ impl RepairRequest<'_> {
 }
 
 /// The members of a switchover and their reported states.
-pub(super) struct MemberAnswers<'a, T> {
+pub(crate) struct MemberAnswers<'a, T> {
     /// The old primary.
-    pub(super) from: &'a MemberServer,
+    pub(crate) from: &'a MemberServer,
     /// Its state.
-    pub(super) primary: T,
+    pub(crate) primary: T,
     /// The state of the candidate.
-    pub(super) candidate: T,
+    pub(crate) candidate: T,
     /// The other members and their states.
-    pub(super) siblings: Vec<(&'a MemberServer, T)>,
+    pub(crate) siblings: Vec<(&'a MemberServer, T)>,
 }
 
 impl PromotionRequest<'_> {
@@ -341,7 +355,7 @@ impl PromotionRequest<'_> {
     ///
     /// # Errors
     /// If it does not respond.
-    pub(super) fn healthy_primary(&self) -> Result<&MemberServer, Objection> {
+    pub(crate) fn healthy_primary(&self) -> Result<&MemberServer, Objection> {
         match &self.old_primary {
             OldPrimary::Healthy(member) => Ok(member),
             OldPrimary::Failed(failed) => {
@@ -355,7 +369,7 @@ impl PromotionRequest<'_> {
     ///
     /// # Errors
     /// If a member did not respond.
-    pub(super) fn read_all<T>(
+    pub(crate) fn read_all<T>(
         &self,
         read: impl Fn(&MemberServer) -> Result<T, String>,
     ) -> Result<MemberAnswers<'_, T>, Objection> {
@@ -418,7 +432,7 @@ pub struct Promotion {
 
 impl Promotion {
     /// Builds the steps, unless an objection cannot be overridden: they may need a value that is missing then.
-    pub(super) fn unless_refused(objections: Vec<Objection>, plan: impl FnOnce() -> Self) -> Self {
+    pub(crate) fn unless_refused(objections: Vec<Objection>, plan: impl FnOnce() -> Self) -> Self {
         let can_override = objections.iter().all(|objection| objection.can_be_overridden());
         Self { objections, ..if can_override { plan() } else { Self::default() } }
     }

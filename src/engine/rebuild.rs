@@ -1,9 +1,19 @@
 //! The rebuild of a member on empty volumes: the types that engines share.
 
 use super::removal::no_resync;
-use super::{Engine, MemberServer, ProbeAnswers, Rejoin};
+use super::{MemberServer, ProbeAnswers, Rejoin};
 use crate::model::{CopyState, Needs, Objection, PartCopy, PodName, Rule, Workload};
 use crate::plan::{Check, Step, Timeout};
+
+/// Whether a member that starts with empty volumes gets its data from the others.
+pub(crate) enum Resync {
+    /// It does not, for this reason.
+    Never(&'static str),
+    /// See [`Engine::rebuild`](super::Engine::rebuild).
+    Planned(fn(&ProbeAnswers<'_>, &RebuildRequest<'_>) -> Rebuild),
+    /// Like `Planned`, and tested on a real cluster.
+    Verified(fn(&ProbeAnswers<'_>, &RebuildRequest<'_>) -> Rebuild),
+}
 
 /// The rebuild of a member.
 pub struct RebuildRequest<'a> {
@@ -30,19 +40,19 @@ impl Rebuild {
     /// The timeout for copying all data of a member.
     pub const TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
-    pub(super) fn refused(objection: Objection) -> Self {
+    pub(crate) fn refused(objection: Objection) -> Self {
         Self { objection: Some(objection), ..Self::default() }
     }
 
     /// A rebuild that depends on scripts, which cannot be inspected. `risk` is what an empty member may do instead of joining.
-    pub(super) fn by_template(risk: &str) -> Self {
+    pub(crate) fn by_template(risk: &str) -> Self {
         let objection = Rule::NewCluster.permanent(format!("an empty member {risk}")).limit("it must join the others");
         Self::refused(objection.hint("check what the template does for this ordinal").under(Rule::SelfJoin))
     }
 }
 
 /// Refuses a member that may be a voter. With an empty volume, it could elect a leader that lacks committed changes.
-pub(super) fn unless_voter(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
+pub(crate) fn unless_voter(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
     let quorums = answers.topology.parts.iter().filter(|part| part.needs == Needs::Quorum);
     let mut votes = quorums.flat_map(|part| &part.copies).peekable();
     let may_be_own =
@@ -54,9 +64,4 @@ pub(super) fn unless_voter(answers: &ProbeAnswers<'_>, request: &RebuildRequest<
         "{} may be a voter, and could elect a leader that lacks committed changes",
         request.name
     )))
-}
-
-/// Whether a rebuild was tested on a real cluster.
-pub fn is_rebuild_verified(engine: &Engine) -> bool {
-    ["postgres", "patroni", "mysql", "mariadb", "redis"].contains(&engine.name)
 }

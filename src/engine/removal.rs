@@ -1,4 +1,4 @@
-//! Removal and maintenance of a member: the types and checks that engines share.
+//! Removal of a member: the types and checks that engines share.
 
 use super::voting_group::VoterRemoval;
 use crate::model::{
@@ -20,7 +20,7 @@ pub struct ProbeAnswers<'a> {
 
 impl ProbeAnswers<'_> {
     /// Returns the first usable result from the pods that `include` selects. The pod to be removed is usually skipped: its view may be stale.
-    pub(super) fn first_answer<T>(
+    pub(crate) fn first_answer<T>(
         &self,
         include: impl Fn(&Pod) -> bool,
         read: impl Fn(&Pod) -> Result<T, String>,
@@ -31,7 +31,7 @@ impl ProbeAnswers<'_> {
 }
 
 /// How an engine removes a member.
-pub(super) enum RemovalMethod {
+pub(crate) enum RemovalMethod {
     /// The user removes it with the commands in this hint. Until then, [`Member::is_removed`](model::Member::is_removed) refuses.
     Manual(&'static str),
     /// One command removes it from the voters, after its pod is deleted.
@@ -108,7 +108,7 @@ pub struct Removal {
 }
 
 /// Makes it unknown whether the members are safe to stop or to remove, if their pods declare a port of a server that was not queried.
-pub(super) fn with_other_server(mut topology: Topology, workload: &Workload, ports: &[u16], why: &str) -> Topology {
+pub(crate) fn with_other_server(mut topology: Topology, workload: &Workload, ports: &[u16], why: &str) -> Topology {
     if workload.template.containers.iter().flat_map(|container| &container.ports).any(|port| ports.contains(port)) {
         let blocker = |pod| Rule::OtherServer.unknown(why).about(pod);
         topology.objections.extend(topology.members.iter().map(|member| blocker(member.pod.clone())));
@@ -117,14 +117,14 @@ pub(super) fn with_other_server(mut topology: Topology, workload: &Workload, por
 }
 
 /// Refuses to remove a member together with a server that was not queried.
-pub(super) fn check_other_server(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Vec<Objection> {
+pub(crate) fn check_other_server(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Vec<Objection> {
     let rule = "every server in a pod must be removed from its cluster";
     let objections = current_objections(answers, request, rule, |blocker| blocker.rule == Rule::OtherServer);
     objections.filter(|_| !request.remaining.is_empty()).collect()
 }
 
 /// Refuses to delete the pod of a member that is still part of its cluster.
-pub(super) fn require_removed(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>, hint: &str) -> Removal {
+pub(crate) fn require_removed(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>, hint: &str) -> Removal {
     let (name, rule) = (&request.name, "a member must be removed from its cluster before its pod is deleted");
     let member = answers.topology.member(name);
     let (kind, measured) = match member.map_or_else(|| Known::unknown("pod not found"), |one| one.is_removed.clone()) {
@@ -141,17 +141,17 @@ pub(super) fn require_removed(answers: &ProbeAnswers<'_>, request: &RemovalReque
 }
 
 /// The verdict on a check that the engine does not have.
-pub(super) fn no_checks(check: &EngineCheck, _answers: &ProbeAnswers<'_>) -> Verdict {
+pub(crate) fn no_checks(check: &EngineCheck, _answers: &ProbeAnswers<'_>) -> Verdict {
     Verdict::broken(format!("there is no check named {}", check.code))
 }
 
 /// The reason why a member cannot start with empty volumes.
-pub(super) fn no_resync(measured: impl Into<String>) -> Objection {
+pub(crate) fn no_resync(measured: impl Into<String>) -> Objection {
     Rule::Resync.permanent(measured)
 }
 
 /// The reason not to remove a member that is in no cluster with the others, but not empty either.
-pub(super) fn other_cluster(name: &PodName) -> Objection {
+pub(crate) fn other_cluster(name: &PodName) -> Objection {
     let measured = format!("{name} is not in the cluster of the remaining members, but serves data of its own");
     let rule = "its data would be lost: no other member has it";
     Rule::CopyKept.permanent(measured).limit(rule)
@@ -160,7 +160,7 @@ pub(super) fn other_cluster(name: &PodName) -> Objection {
 /// The reason not to remove a replica, or a member that is down, from which others replicate; `hint` says how to move them.
 ///
 /// A member that is down lists no replicas, so their configured sources count, too.
-pub(super) fn check_no_followers(answers: &ProbeAnswers<'_>, name: &PodName, hint: &str) -> Option<Objection> {
+pub(crate) fn check_no_followers(answers: &ProbeAnswers<'_>, name: &PodName, hint: &str) -> Option<Objection> {
     let topology = answers.topology;
     let member = topology.member(name);
     if member
@@ -183,7 +183,7 @@ pub(super) fn check_no_followers(answers: &ProbeAnswers<'_>, name: &PodName, hin
 }
 
 /// The reason not to remove the last pod of a StatefulSet from a cluster that continues outside its database.
-pub(super) fn last_pod(request: &RemovalRequest<'_>) -> Option<Objection> {
+pub(crate) fn last_pod(request: &RemovalRequest<'_>) -> Option<Objection> {
     request.remaining.is_empty().then(|| {
         let measured = format!("no pod of {} would remain", request.workload.display());
         let rule = "a member is removed from its cluster by commands in another pod of its database";
@@ -195,7 +195,7 @@ pub(super) fn last_pod(request: &RemovalRequest<'_>) -> Option<Objection> {
 }
 
 /// The reason not to remove several members if the plan lists where the data of each one goes.
-pub(super) fn one_per_run() -> Objection {
+pub(crate) fn one_per_run() -> Objection {
     let rule = "where the data of a member goes depends on the removal before";
     Rule::Unsupported
         .permanent("several members with data would be removed in one run")
@@ -204,7 +204,7 @@ pub(super) fn one_per_run() -> Objection {
 }
 
 /// Converts the member's blockers that `applies` accepts into objections. Measured blockers are transient.
-pub(super) fn current_objections<'a>(
+pub(crate) fn current_objections<'a>(
     answers: &'a ProbeAnswers<'_>,
     request: &'a RemovalRequest<'_>,
     rule: &'a str,
@@ -217,12 +217,12 @@ pub(super) fn current_objections<'a>(
 }
 
 /// The verdict of a single condition.
-pub(super) fn holds_if(holds: bool, why: impl FnOnce() -> String) -> Verdict {
+pub(crate) fn holds_if(holds: bool, why: impl FnOnce() -> String) -> Verdict {
     if holds { Verdict::Holds } else { Verdict::not_yet(why()) }
 }
 
 /// The verdict of a condition that no element is left: "3 queues still on mq-2", with their number.
-pub(super) fn none_remaining(left: usize, noun: &str, state: &str) -> Verdict {
+pub(crate) fn none_remaining(left: usize, noun: &str, state: &str) -> Verdict {
     if left == 0 {
         return Verdict::Holds;
     }
@@ -233,7 +233,7 @@ pub(super) fn none_remaining(left: usize, noun: &str, state: &str) -> Verdict {
 impl Removal {
     /// Creates a removal whose only step takes the member out of its cluster. Its result is checked again before the pod and the PVCs are
     /// deleted: another user may add the member again in the meantime.
-    pub(super) fn in_one_step(step: Option<Step>, objections: Vec<Objection>) -> Self {
+    pub(crate) fn in_one_step(step: Option<Step>, objections: Vec<Objection>) -> Self {
         let removed_when: Vec<Check> = step.iter().flat_map(|step| step.ensures.clone()).collect();
         let still_empty = removed_when.first().cloned();
         Self { objections, before: step.into_iter().collect(), still_empty, removed_when, ..Self::default() }
@@ -251,22 +251,8 @@ impl Removal {
     }
 }
 
-/// An engine's steps around a short downtime of a member: its pod is deleted, and a new one mounts its volumes. Empty if the other
-/// members only wait for it.
-#[derive(Clone, Debug, Default)]
-pub struct Maintenance {
-    /// Reasons not to take the member down.
-    pub objections: Vec<Objection>,
-    /// Steps before it is taken down.
-    pub before: Vec<Step>,
-    /// Checks that the member has rejoined. Its pod may become ready only after the steps in `after`.
-    pub rejoined_when: Vec<Check>,
-    /// Steps after it has rejoined.
-    pub after: Vec<Step>,
-}
-
 /// A reason not to stop a member, as one not to remove it. No override applies: what is downtime during a restart lasts after a removal.
-pub(super) fn for_good(objection: Objection) -> Objection {
+pub(crate) fn for_good(objection: Objection) -> Objection {
     let pairs = [
         (Rule::LastCopy, Rule::CopyKept),
         (Rule::Quorum, Rule::QuorumKept),

@@ -16,12 +16,12 @@ no_credentials() { printf '%s\n' "$*" >&2; exit 77; }
 const SET_TMPDIR: &str = "export TMPDIR=/dev/shm\n";
 
 /// Builds the command of a script that changes nothing.
-pub(super) fn probe_argv(script: &str, args: &[&str]) -> Vec<String> {
+pub(crate) fn probe_argv(script: &str, args: &[&str]) -> Vec<String> {
     argv(&[SET_TMPDIR, PROBE_PRELUDE, script], args)
 }
 
 /// Builds the command of a script that changes something, or whose output another command reads.
-pub(super) fn change_argv(script: &str, args: &[&str]) -> Vec<String> {
+pub(crate) fn change_argv(script: &str, args: &[&str]) -> Vec<String> {
     argv(&[SET_TMPDIR, CHANGE_PRELUDE, script], args)
 }
 
@@ -32,6 +32,6 @@ fn argv(parts: &[&str], args: &[&str]) -> Vec<String> {
 }
 
 /// Makes the probe of a script that is run without arguments.
-pub(super) fn single_probe(id: &'static str, container: &ContainerName, script: &str) -> Vec<Probe> {
+pub(crate) fn single_probe(id: &'static str, container: &ContainerName, script: &str) -> Vec<Probe> {
     vec![Probe { id, container: container.clone(), argv: probe_argv(script, &[]) }]
 }

@@ -1,4 +1,4 @@
-//! Output with several sections, each printed by one command (`sections.sh`).
+//! Output with several sections, each printed by one command (`engines/sections.sh`).
 
 use std::collections::BTreeMap;
 
@@ -11,11 +11,11 @@ use crate::model::{Pod, ProbeOutput};
 const END: &str = "# end\n";
 
 /// The sections of one pod's output. A command that failed has none.
-pub(super) struct Sections<'a>(BTreeMap<&'a str, &'a str>);
+pub(crate) struct Sections<'a>(BTreeMap<&'a str, &'a str>);
 
 impl<'a> Sections<'a> {
     /// Parses the output of probe `id` in a pod. Fails if it is incomplete, or if two outputs were mixed up.
-    pub(super) fn read(outputs: &[&'a ProbeOutput], pod: &Pod, id: &str) -> Result<Self, String> {
+    pub(crate) fn read(outputs: &[&'a ProbeOutput], pod: &Pod, id: &str) -> Result<Self, String> {
         let text = answer::stdout_of(outputs, pod, id)?;
         if text.is_empty() {
             return Err("empty output".to_owned());
@@ -27,12 +27,12 @@ impl<'a> Sections<'a> {
     }
 
     /// Returns a section as text.
-    pub(super) fn text(&self, name: &str) -> Result<&'a str, String> {
+    pub(crate) fn text(&self, name: &str) -> Result<&'a str, String> {
         self.0.get(name).copied().ok_or_else(|| format!("no response for {name}"))
     }
 
     /// Parses a section as JSON.
-    pub(super) fn json<T: DeserializeOwned>(&self, name: &str) -> Result<T, String> {
+    pub(crate) fn json<T: DeserializeOwned>(&self, name: &str) -> Result<T, String> {
         let read = |text: &str| serde_json::from_str(text).map_err(|error| error.to_string());
         read(self.text(name)?).map_err(|error| one_line(&format!("unexpected output: {error}")))
     }

@@ -7,7 +7,7 @@ use crate::model::{CopyState, Known, Needs, Objection, Part, PodName, Rule, Shor
 use crate::phrase::{count, few};
 
 /// Smaller clusters do not survive the loss of a member.
-pub(super) const SAFE_SIZE: usize = 3;
+pub(crate) const SAFE_SIZE: usize = 3;
 
 /// Returns the reasons not to stop a member while all others stay as they are: those of the engine, and the parts that need it.
 pub fn blockers(topology: &Topology, pod: &PodName) -> Vec<Objection> {
@@ -61,7 +61,7 @@ fn describe(part: &Part, shortage: &Shortage, subject: &str) -> Objection {
 }
 
 /// Returns the reasons not to remove a voter: the remaining ones need a quorum among themselves, and must survive the loss of one.
-pub(super) fn check_remaining_voters(voters: &Part, request: &RemovalRequest<'_>) -> Vec<Objection> {
+pub(crate) fn check_remaining_voters(voters: &Part, request: &RemovalRequest<'_>) -> Vec<Objection> {
     let remaining = voters.without(|pod| request.removes(pod));
     let quorum_loss = check_quorum(&remaining, |_| false, "a majority of the remaining voters must be up");
     let total = remaining.copies.len();
@@ -79,12 +79,12 @@ pub(super) fn check_remaining_voters(voters: &Part, request: &RemovalRequest<'_>
 }
 
 /// Returns an objection if the voters have no quorum while some are stopped.
-pub(super) fn check_quorum(voters: &Part, is_stopped: impl Fn(&PodName) -> bool, rule: &str) -> Option<Objection> {
+pub(crate) fn check_quorum(voters: &Part, is_stopped: impl Fn(&PodName) -> bool, rule: &str) -> Option<Objection> {
     Some(describe(voters, &voters.shortage(is_stopped)?, "").under(Rule::QuorumKept).limit(rule))
 }
 
 /// Objects to a cluster that cannot survive the loss of a member, unless it is removed completely.
-pub(super) fn quorum_at_risk(remaining: usize, noun: &str) -> Option<Objection> {
+pub(crate) fn quorum_at_risk(remaining: usize, noun: &str) -> Option<Objection> {
     (0 < remaining && remaining < SAFE_SIZE).then(|| {
         Rule::Tolerance
             .permanent(format!("{} would remain", count(remaining, noun)))

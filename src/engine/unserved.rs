@@ -7,7 +7,7 @@ use crate::phrase::few;
 
 /// Finds the tables, queues or partitions that accept no writes. `reports` has the view of each member. A member that is isolated
 /// has stale information, so one that reports writes as possible is enough.
-pub(super) fn data_without_writes(
+pub(crate) fn data_without_writes(
     workload: &Workload,
     reports: impl IntoIterator<Item = (String, bool)>,
 ) -> Option<Finding> {

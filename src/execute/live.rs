@@ -12,6 +12,7 @@ use crate::cluster::{
     VolumeCopy,
 };
 use crate::collect::{self, Keep, Probing, ReadRequest};
+use crate::engines;
 use crate::model::{
     AddressList, ContainerName, Known, Measure, Outcome, Pod, PodName, Probe, Resource, Script, Snapshot, fence_taint,
 };
@@ -19,7 +20,7 @@ use crate::plan::{
     Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, ObjectRef, Operation, Plan, Process, Relocation,
     RequiredReads, Stage, Timeout,
 };
-use crate::{engine, planner};
+use crate::planner;
 
 /// Timeout of a probe while a plan waits, unless the plan has its own.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -247,10 +248,10 @@ impl<'a> LiveCluster<'a> {
     /// Makes the servers of evicted pods stop cleanly. It is repeated while they run, because a preStop hook may delay their stop signal.
     /// The command ends with its container, so its result tells nothing: [`Self::kills`] does.
     async fn shut_down_evicted(&self, snapshot: &Snapshot) {
-        let Some(engine) = engine::by_name(&self.plan.engine) else { return };
+        let Some(engine) = engines::by_name(&self.plan.engine) else { return };
         let is_stopping = |pod: &Pod| self.evictions.borrow().iter().any(|eviction| eviction.is_stopping(pod));
         for (set, pod) in collect::members(snapshot).filter(|(_, pod)| is_stopping(pod)) {
-            let container = engine::container(engine, set, pod, self.plan.container.as_deref());
+            let container = engines::container(engine, set, pod, self.plan.container.as_deref());
             if let Some((container, argv)) = container.zip(engine.shutdown_command()) {
                 self.cluster
                     .exec(&pod.meta.namespace, &pod.name(), &command(&container, &argv), SHUTDOWN_TIMEOUT)
@@ -261,13 +262,13 @@ impl<'a> LiveCluster<'a> {
 
     /// Builds the command of an operation.
     async fn argv(&self, operation: &Operation) -> Result<Vec<String>, SendError> {
-        if !engine::is_hook(operation) {
-            return engine::argv(operation).map_err(SendError::Refused);
+        if !engines::is_hook(operation) {
+            return engines::argv(operation).map_err(SendError::Refused);
         }
         let snapshot = Box::pin(self.observe(RequiredReads::default())).await?;
         let workload = snapshot.workloads.iter().find(|set| set.meta.uid == self.plan.workload.uid);
         let workload = workload.ok_or_else(|| SendError::Refused("the StatefulSet was deleted".to_owned()))?;
-        engine::hook_argv(operation, workload).map_err(SendError::Refused)
+        engines::hook_argv(operation, workload).map_err(SendError::Refused)
     }
 
     /// Runs a command in the pod recorded in the plan, and returns its output.
@@ -285,9 +286,9 @@ impl<'a> LiveCluster<'a> {
     /// Runs one polling attempt. External programs report only an exit code, so any non-zero code means retry.
     async fn poll(&self, pod: &ObjectRef, container: &ContainerName, operation: &Operation) -> Result<(), SendError> {
         let mut operation = operation.clone();
-        if let Some(query) = engine::member_id_query(&operation) {
-            let members = self.run(pod, container, &query).await?;
-            operation = engine::with_member_id(&operation, &members).map_err(SendError::RetryLater)?;
+        if let Some(lookup) = engines::id_lookup(&operation) {
+            let members = self.run(pod, container, &lookup.query).await?;
+            operation = (lookup.complete)(&operation, &members).map_err(SendError::RetryLater)?;
         }
         let argv = &self.argv(&operation).await?;
         self.ensure_same_member(pod).await?;

@@ -15,6 +15,9 @@ pub struct Recognised {
     pub title: String,
     /// How it was detected, as a fragment: "image postgres:15", "--engine", "annotation kubectl-stateful.io/engine".
     pub by: String,
+    /// Whether ports are the only evidence.
+    #[serde(skip)]
+    pub is_by_ports: bool,
 }
 
 /// The state that an engine reports of its members at one moment.
@@ -272,23 +275,36 @@ pub struct Lag {
     pub bytes: Known<u64>,
     /// The age of the latest change that it has applied, in milliseconds; zero if it has applied everything.
     pub delay_ms: Known<u64>,
+    /// Whether replication positions are timestamps, so that the delay covers all missing changes.
+    #[serde(skip)]
+    is_by_timestamps: bool,
 }
 
 impl Lag {
-    /// Why the lag in bytes is unknown if replication positions are timestamps.
-    const ONLY_TIME: &str = "the engine reports lag only as time";
+    /// The lag of a replica that has applied everything.
+    pub const NONE: Self = Self::new(Known::Value(0), Known::Value(0));
 
     /// The delay up to which such a replica counts as up to date: the default of MongoDB's flow control.
     const MAX_DELAY_MS: u64 = 10_000;
 
+    pub const fn new(bytes: Known<u64>, delay_ms: Known<u64>) -> Self {
+        Self { bytes, delay_ms, is_by_timestamps: false }
+    }
+
+    pub fn unknown(why: impl Into<String>) -> Self {
+        let unknown = Known::unknown(why);
+        Self::new(unknown.clone(), unknown)
+    }
+
     /// Creates a lag from the difference between the timestamps of the primary and the replica.
     pub fn of_timestamps(delay_ms: u64) -> Self {
-        Self { bytes: Known::unknown(Self::ONLY_TIME), delay_ms: Known::Value(delay_ms) }
+        let bytes = Known::unknown("the engine reports lag only as time");
+        Self { bytes, delay_ms: Known::Value(delay_ms), is_by_timestamps: true }
     }
 
     /// Whether it was measured by timestamps, and is short. Other delays prove nothing: they omit changes that were not received yet.
     pub fn is_short_delay(&self) -> bool {
-        self.bytes.why() == Some(Self::ONLY_TIME) && self.delay_ms.value().is_some_and(|ms| *ms <= Self::MAX_DELAY_MS)
+        self.is_by_timestamps && self.delay_ms.value().is_some_and(|ms| *ms <= Self::MAX_DELAY_MS)
     }
 }
 

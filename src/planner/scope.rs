@@ -2,7 +2,7 @@
 
 use super::promote::old_primary::SAFE_RESTART_ANNOTATION;
 use crate::analyze::{POD_NAME_LABEL, group_by_objects, is_primary_label, selects_labels};
-use crate::engine;
+use crate::engines;
 use crate::model::{AddressList, Pod, PodName, Snapshot, Volume, Workload, helper_pod_name, is_name, parse_ordinal};
 use crate::plan::{Effect, EndpointTarget, ObjectRef, Plan, Relocation, RequiredReads, ResizeEffect};
 
@@ -17,7 +17,7 @@ pub fn validate(plan: &Plan) -> Result<(), String> {
         pause.max().is_none_or(|step| step < plan.steps.len()) && plan.can_wait_from <= Some(plan.steps.len()),
         "it refers to a step that does not exist",
     )?;
-    require(engine::by_name(&plan.engine).is_some(), "its engine is unknown")?;
+    require(engines::by_name(&plan.engine).is_some(), "its engine is unknown")?;
     require(plan.container.as_deref().is_none_or(is_name), "its container has an invalid name")?;
     let is_sibling =
         |set: &crate::plan::WorkloadRef| set.namespace == plan.workload.namespace && is_name(set.name.as_str());
@@ -40,8 +40,8 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
         require(is_member(pod), format!("{pod:?} is not a member of statefulset/{}", workload.name))?;
     }
     for (_, operation) in effect.operations() {
-        engine::argv(operation)?;
-        let removed = operation.arguments.last().filter(|_| engine::is_hook(operation));
+        engines::argv(operation)?;
+        let removed = operation.arguments.last().filter(|_| engines::is_hook(operation));
         require(removed.is_none_or(|pod| is_member(pod)), format!("{operation} is not about a member"))?;
     }
     let is_planned_by_this_program = match effect {
@@ -60,10 +60,10 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
         Effect::Relocate { relocation, .. } => is_valid_relocation(relocation),
         Effect::RunHelperPod(helper) => {
             helper.name == helper_pod_name(&helper.member)
-                && engine::is_pipe(&helper.input.operation, &helper.operation)
+                && engines::is_pipe(&helper.input.operation, &helper.operation)
         }
-        Effect::Pipe { from, into, .. } => engine::is_pipe(&from.operation, &into.operation),
-        Effect::PipeToNewPod { from, operation, .. } => engine::is_pipe(&from.operation, operation),
+        Effect::Pipe { from, into, .. } => engines::is_pipe(&from.operation, &into.operation),
+        Effect::PipeToNewPod { from, operation, .. } => engines::is_pipe(&from.operation, operation),
         Effect::DeleteHelperPod { helper, member } => *helper == helper_pod_name(member),
         Effect::Resize(_)
         | Effect::SnapshotClaims { .. }
@@ -151,7 +151,7 @@ impl Scope<'_> {
         reason = "the other effects refer only to hosts, nodes, and pods, whose owner is checked when they are sent"
     )]
     fn violations(&self, effect: &Effect) -> Vec<String> {
-        let hosts = effect.operations().into_iter().flat_map(|(_, operation)| engine::hosts(operation));
+        let hosts = effect.operations().into_iter().flat_map(|(_, operation)| engines::hosts(operation));
         let hosts = hosts.filter(|host| !self.is_own_host(host)).map(|host| format!("the address {host}"));
         let nodes = nodes_of(effect).into_iter().filter(|node| !self.is_own_node(node));
         let mut found: Vec<String> = hosts.chain(nodes.map(|node| format!("node/{}", node.name))).collect();

@@ -4,7 +4,8 @@ use jiff::Timestamp;
 
 use crate::analyze::report::{Head, PodState, Report, Row};
 use crate::analyze::{AnalysedDatabase, Analysis, Criteria};
-use crate::engine::{self, Engine, ProbeAnswers, RemovalRequest};
+use crate::engine::{Engine, ProbeAnswers, RemovalRequest};
+use crate::engines;
 use crate::model::{
     Accepted, Claim, ClaimName, ContainerName, Known, Namespace, NodeName, Objection, Pod, PodName, ProbeOutput,
     RETAINED_LABEL, Resource, Role, Snapshot, Topology, Uid, Volume, Workload, retained_for,
@@ -38,7 +39,7 @@ impl<'a> Situation<'a> {
         let sets = sets.into_iter().zip(reports.iter().map(|report| report.head.clone())).collect();
         let rows = reports.iter().flat_map(|report| report.rows.clone()).collect();
         let mut report = Report { rows, ..reports.into_iter().find(|report| report.head.uid == *uid)? };
-        let (engine, recognised) = engine::recognise(workload, criteria.engine.as_deref());
+        let (engine, recognised) = engines::recognise(workload, criteria.engine.as_deref());
         // `status` shows a system without the engine's client as generic. That is a guess, and must not lift the engine's checks.
         if report.head.engine.engine != recognised.engine {
             report.head.engine = recognised;
@@ -131,7 +132,7 @@ impl<'a> Situation<'a> {
 
     /// The evidence of a failover manager that this program cannot ask.
     pub(super) fn other_manager(&self) -> Option<Objection> {
-        self.with_answers(self.engine.promoter.as_ref()?.other_manager)
+        self.with_answers(self.engine.promoter.as_ref()?.manager.check_no_other)
     }
 
     /// The name with the namespace: `statefulset/db in shop`.
@@ -141,7 +142,7 @@ impl<'a> Situation<'a> {
 
     /// The note of every plan that restarts a member.
     pub fn restart_note(&self) -> Option<String> {
-        self.engine.restart_note.map(str::to_owned)
+        self.engine.restart.note.map(str::to_owned)
     }
 
     /// The namespace of the database.
@@ -291,6 +292,6 @@ impl<'a> Situation<'a> {
 
     /// The container in which to run commands.
     pub(super) fn container(&self, pod: &Pod) -> Option<ContainerName> {
-        engine::container(self.engine, self.set_of(&pod.meta.name), pod, self.container)
+        engines::container(self.engine, self.set_of(&pod.meta.name), pod, self.container)
     }
 }

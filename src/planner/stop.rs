@@ -106,7 +106,7 @@ fn check_persistence(situation: &Situation<'_>, member: &PodName) -> Option<Obje
 
 /// A member that is down could not save its latest data.
 pub(super) fn check_restart(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
-    let risk = situation.with_answers(|answers| (situation.engine.restart_risk)(answers, member))?;
+    let risk = situation.with_answers(|answers| (situation.engine.restart.risk)(answers, member))?;
     Some(
         Rule::EmptyPrimary
             .permanent(risk)

@@ -154,7 +154,7 @@ fn candidate_of(plan: &Plan, effect: &Effect) -> Option<MemberServer> {
 fn disconnect_from_candidate(run: &Run) -> Option<Step> {
     let steps = run.plan.steps.get(..=run.plan.point_of_no_return()?)?;
     let was_redirected = run.changes().any(|step| step.effect.redirects_clients() && steps.contains(step));
-    let promoter = crate::engine::by_name(&run.plan.engine)?.promoter.as_ref()?;
+    let promoter = crate::engines::by_name(&run.plan.engine)?.promoter.as_ref()?;
     let operation = (promoter.disconnect_clients)().filter(|_| was_redirected)?;
     let mut with_reversals = steps.iter().cloned().chain(steps.iter().filter_map(Step::reversed));
     let candidate = with_reversals.find_map(|step| candidate_of(&run.plan, &step.effect))?;

@@ -1,7 +1,8 @@
 //! Refuses operations that were never tested on a real cluster of the engine, unless `--unverified` is set.
 
 use super::Refusal;
-use crate::engine::{self, Engine};
+use crate::engine::Engine;
+use crate::engines;
 use crate::model::{Objection, Rule};
 use crate::plan::{Goal, Plan};
 
@@ -13,14 +14,14 @@ use crate::plan::{Goal, Plan};
 /// If the engine was never tested and `unverified` is not set.
 pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan, Refusal> {
     let is_untested = |engine: &&Engine| match plan.goal {
-        Goal::Migrate { empty: true, .. } => !engine::is_rebuild_verified(engine),
+        Goal::Migrate { empty: true, .. } => !engine.is_rebuild_verified(),
         Goal::ScaleDown { .. } | Goal::Promote { .. } | Goal::Migrate { .. } | Goal::Restart { .. } => {
             !engine.is_verified
         }
-        Goal::ScaleUp { .. } => !engine::is_addition_verified(engine),
+        Goal::ScaleUp { .. } => !engine.addition.is_verified,
         Goal::Finish { .. } | Goal::Resize(_) | Goal::Snapshot | Goal::Rollout { .. } | Goal::Undo { .. } => false,
     };
-    let Some(engine) = engine::by_name(&plan.engine).filter(is_untested) else {
+    let Some(engine) = engines::by_name(&plan.engine).filter(is_untested) else {
         return Ok(plan);
     };
     if unverified {
@@ -45,7 +46,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::engine::ENGINES;
+    use crate::engines::ENGINES;
 
     fn plan(engine: &str, goal: &Value) -> Plan {
         let plan = json!({

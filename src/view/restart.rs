@@ -6,6 +6,7 @@ use super::Screen;
 use super::paragraph::Paragraph;
 use super::plan::{self, Detail};
 use super::style::{DIM, HEADLINE, PLAIN};
+use crate::engines;
 use crate::phrase;
 use crate::plan::{Check, Effect, Goal, JournalEvent, Plan, RestartCheck, Run};
 
@@ -84,12 +85,14 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
             let times = run.entries.first().zip(run.entries.last());
             let seconds = times.map_or(0, |(first, last)| last.at.duration_since(first.at).as_secs());
             let mut checks = plan.steps.iter().flat_map(|step| &step.ensures);
-            let state =
-                match (checks.any(|check| matches!(check, Check::Restart(RestartCheck::Rejoined(_)))), &*plan.engine) {
-                    (false, _) => "not ready yet",
-                    (true, "generic") => "ready",
-                    (true, _) => "ready and in sync",
-                };
+            let state = match (
+                checks.any(|check| matches!(check, Check::Restart(RestartCheck::Rejoined(_)))),
+                engines::is_generic(&plan.engine),
+            ) {
+                (false, _) => "not ready yet",
+                (true, true) => "ready",
+                (true, false) => "ready and in sync",
+            };
             format!("{pod} restarted in {}, {state}", phrase::duration(seconds))
         }
         Goal::Promote { from: Some(from), to, .. } => {

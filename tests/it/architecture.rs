@@ -180,7 +180,7 @@ fn each_dependency_is_used_in_one_module() {
 #[test]
 fn engines_put_values_into_suggested_commands_only_with_the_function_that_checks_them() {
     let mut offenders = Vec::new();
-    for file in files("src/engine").iter().filter(|file| !file.path.contains("tests")) {
+    for file in files("src").iter().filter(|file| matches!(file.module(), "engine" | "engines")) {
         let code = file.code.iter().map(|(_, code)| code.as_str()).filter(|code| !code.trim_start().starts_with("//"));
         let code: String = code.collect();
         let commands = code.split('`').skip(1).step_by(2).filter(|text| text.contains(' '));

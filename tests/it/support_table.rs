@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use kubectl_stateful::engine::{ENGINES, by_name};
+use kubectl_stateful::engines::{ENGINES, by_name};
 
 /// The index of the column `scale-down`, not counting the engine's column.
 const SCALE_DOWN: usize = 3;
@@ -102,7 +102,7 @@ fn the_table_names_the_versions_of_kubernetes_that_the_test_cluster_runs() {
 #[test]
 fn the_readme_promises_changes_without_a_flag_only_for_verified_engines() {
     let readme = read("README.md");
-    for engine in ENGINES.iter().filter(|engine| engine.name != "generic") {
+    for engine in ENGINES.iter().filter(|engine| !engine.is_generic()) {
         let lists =
             |line: &&str| line.split(['|', ',']).any(|name| engine.title.split(", ").next() == Some(name.trim()));
         let line = table(&readme).into_iter().find(lists).unwrap_or_else(|| panic!("{} is missing", engine.title));

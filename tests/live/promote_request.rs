@@ -3,7 +3,7 @@
 use crate::promote::wait_for_primary;
 use crate::support::{Namespace, Running, eventually, print_screen, proves};
 
-const PROMOTE: &str = include_str!("../../src/engine/postgres/promotion/promote.sql");
+const PROMOTE: &str = include_str!("../../src/engines/postgres/promotion/promote.sql");
 
 /// Number of promotions. Without the workaround in the statement, one in five takes 5 s.
 const TRIES: usize = 16;

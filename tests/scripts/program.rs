@@ -20,7 +20,7 @@ const PROBE_TIMEOUT_SECONDS: u32 = 5;
 /// Builds the command of an operation.
 #[track_caller]
 pub(crate) fn argv(operation: &Operation) -> Vec<String> {
-    kubectl_stateful::engine::argv(operation).unwrap()
+    kubectl_stateful::engines::argv(operation).unwrap()
 }
 
 impl StatefulSet {

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use kubectl_stateful::engine::{Engine, by_name};
+use kubectl_stateful::engine::Engine;
+use kubectl_stateful::engines::by_name;
 use kubectl_stateful::model::{ClaimTemplate, ContainerSpec, Meta, Pod as PodModel, Workload};
 
 use super::image;

@@ -231,7 +231,7 @@ pub(crate) fn mk_primary(pod: &str) -> Member {
 pub(crate) fn mk_replica(pod: &str, lag_bytes: u64) -> Member {
     Member {
         role: Known::Value(Role::Replica),
-        lag: Some(Lag { bytes: Known::Value(lag_bytes), delay_ms: Known::Value(4_000) }),
+        lag: Some(Lag::new(Known::Value(lag_bytes), Known::Value(4_000))),
         receiving: Some(Known::Value(true)),
         replication: Some("streaming".to_owned()),
         timeline: Some(4),
@@ -351,8 +351,12 @@ impl TestCluster {
         let index = Index::new(&self.snapshot);
         let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: None };
         let database = DatabaseContext::new(&index, &[&self.snapshot.workloads[0]]);
-        let recognised =
-            Recognised { engine: self.engine.to_owned(), title: self.engine.to_owned(), by: "a test".to_owned() };
+        let recognised = Recognised {
+            engine: self.engine.to_owned(),
+            title: self.engine.to_owned(),
+            by: "a test".to_owned(),
+            is_by_ports: false,
+        };
         analyse(&database, &recognised, self.topology.clone(), &criteria).reports.remove(0)
     }
 

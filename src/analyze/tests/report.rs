@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 
 use super::build::*;
 use crate::analyze::{Analysis, Criteria, DEFAULT_MAX_LAG_BYTES, analyze};
-use crate::engine::ENGINE_ANNOTATION;
+use crate::engines::ENGINE_ANNOTATION;
 use crate::model::{Code, Known, PodName, Resource, Sessions, Snapshot};
 
 fn criteria() -> Criteria {

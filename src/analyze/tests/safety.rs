@@ -6,7 +6,7 @@ use crate::model::{
 type Case = (&'static str, Change, [&'static str; 3]);
 
 fn no_lag(cluster: &mut TestCluster, ordinal: usize) {
-    cluster.member(ordinal).lag = Some(Lag { bytes: Known::unknown("not said"), delay_ms: Known::unknown("not said") });
+    cluster.member(ordinal).lag = Some(Lag::unknown("not said"));
 }
 
 fn sync(cluster: &mut TestCluster, wanted: u32, states: [SyncState; 2]) {

@@ -5,7 +5,7 @@
 
 mod removal;
 
-pub(super) use removal::VoterRemoval;
+pub(crate) use removal::VoterRemoval;
 
 use super::RemovalRequest;
 use super::removal::{last_pod, other_cluster};
@@ -17,12 +17,12 @@ use crate::model::{
 use crate::phrase::{count, list};
 
 /// Whether `part` of the voters are a majority.
-pub(super) fn is_majority(part: usize, voters: usize) -> bool {
+pub(crate) fn is_majority(part: usize, voters: usize) -> bool {
     part * 2 > voters
 }
 
 /// Finds the members without a leader among those that responded; `responders` has a flag for each.
-pub(super) fn leaderless_findings(
+pub(crate) fn leaderless_findings(
     workload: &Workload,
     member: &str,
     leader: &str,
@@ -46,19 +46,19 @@ pub(super) fn leaderless_findings(
 }
 
 /// A pod whose member takes no part in the cluster.
-pub(super) fn non_member_finding(pod: &PodName, state: &str, why: &str) -> Finding {
+pub(crate) fn non_member_finding(pod: &PodName, state: &str, why: &str) -> Finding {
     let subject = format!("pod/{pod}");
     Finding::new(Severity::Warning, Code::PodWithoutMember, &subject, format!("{subject} {state}")).why(why)
 }
 
 /// Returns an address without its port: `10.0.0.7:8201`, `[fd00::7]:8201`.
-pub(super) fn host(address: &str) -> &str {
+pub(crate) fn host(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']'])
 }
 
 /// The state that a member reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RaftRole {
+pub(crate) enum RaftRole {
     /// It is the leader.
     Leader,
     /// It follows a leader.
@@ -70,42 +70,42 @@ pub(super) enum RaftRole {
 }
 
 /// The engine's terms for the roles.
-pub(super) struct RoleNames {
-    pub(super) leader: &'static str,
+pub(crate) struct RoleNames {
+    pub(crate) leader: &'static str,
     /// A follower with a vote.
-    pub(super) follower: &'static str,
+    pub(crate) follower: &'static str,
     /// A follower without a vote.
-    pub(super) learner: &'static str,
+    pub(crate) learner: &'static str,
     /// The consequence if the cluster does not list a member, and how it rejoins.
-    pub(super) unlisted_hint: &'static str,
+    pub(crate) unlisted_hint: &'static str,
 }
 
 /// A pod and the state of its member.
-pub(super) struct MemberReport<'a> {
-    pub(super) pod: &'a Pod,
+pub(crate) struct MemberReport<'a> {
+    pub(crate) pod: &'a Pod,
     /// The member's ID, if it reports it.
-    pub(super) id: Option<String>,
+    pub(crate) id: Option<String>,
     /// Its state, or the reason why it is unknown.
-    pub(super) role: Result<RaftRole, String>,
+    pub(crate) role: Result<RaftRole, String>,
 }
 
 /// An entry of the cluster's member list.
 #[derive(Clone)]
-pub(super) struct VotingMember {
+pub(crate) struct VotingMember {
     /// The member's ID.
-    pub(super) id: String,
+    pub(crate) id: String,
     /// The member's name.
-    pub(super) name: String,
+    pub(crate) name: String,
     /// Whether it has a vote.
-    pub(super) is_voter: bool,
+    pub(crate) is_voter: bool,
     /// Whether it is up according to the list. The state that the member itself reports takes precedence.
-    pub(super) reachable: Known<bool>,
+    pub(crate) reachable: Known<bool>,
     /// Its host names and addresses.
-    pub(super) hosts: Vec<String>,
+    pub(crate) hosts: Vec<String>,
 }
 
 /// The result of looking up a pod's member in the member list.
-pub(super) enum Membership<'s> {
+pub(crate) enum Membership<'s> {
     /// It is this entry.
     Listed(&'s VotingMember),
     /// It was removed: no entry is this member, and it has no leader of its own.
@@ -118,23 +118,23 @@ pub(super) enum Membership<'s> {
 const UNMATCHED: &str = "no entry of the member list has its name or address";
 
 /// The member list and the state of the members.
-pub(super) struct VotingGroup<'a> {
+pub(crate) struct VotingGroup<'a> {
     /// The pods of the StatefulSet.
-    pub(super) reports: Vec<MemberReport<'a>>,
+    pub(crate) reports: Vec<MemberReport<'a>>,
     /// The member list.
-    pub(super) members: Known<Vec<VotingMember>>,
+    pub(crate) members: Known<Vec<VotingMember>>,
     /// The engine's terms for the roles.
-    pub(super) role_names: &'static RoleNames,
+    pub(crate) role_names: &'static RoleNames,
 }
 
 impl<'a> VotingGroup<'a> {
     /// Whether the member of a pod is the leader.
-    pub(super) fn is_leader(&self, pod: &str) -> bool {
+    pub(crate) fn is_leader(&self, pod: &str) -> bool {
         self.reports.iter().any(|report| report.role == Ok(RaftRole::Leader) && report.pod.meta.name == pod)
     }
 
     /// Finds the pod of a list entry: by the ID that its member reports, else by its address.
-    pub(super) fn report_of(&self, member: &VotingMember) -> Option<&MemberReport<'a>> {
+    pub(crate) fn report_of(&self, member: &VotingMember) -> Option<&MemberReport<'a>> {
         let is_host =
             |one: &&MemberReport<'_>| one.id.is_none() && member.hosts.iter().any(|host| one.pod.is_host(host));
         let own = self.reports.iter().find(|one| one.id.as_ref() == Some(&member.id));
@@ -142,7 +142,7 @@ impl<'a> VotingGroup<'a> {
     }
 
     /// Finds the list entry of a pod; `None` also if the list is unknown.
-    pub(super) fn member_of(&self, pod: &Pod) -> Option<&VotingMember> {
+    pub(crate) fn member_of(&self, pod: &Pod) -> Option<&VotingMember> {
         self.listed().iter().find(|member| self.belongs_to(member, pod))
     }
 
@@ -156,7 +156,7 @@ impl<'a> VotingGroup<'a> {
 
     /// Finds the member of a pod in the list. If it does not report its ID, it is known to be missing only if all entries belong to other
     /// pods.
-    pub(super) fn membership(&self, report: &MemberReport<'_>) -> Known<Membership<'_>> {
+    pub(crate) fn membership(&self, report: &MemberReport<'_>) -> Known<Membership<'_>> {
         let members = match &self.members {
             Known::Value(members) => members,
             Known::Unknown(why) => return Known::unknown(why),
@@ -193,7 +193,7 @@ impl<'a> VotingGroup<'a> {
     }
 
     /// Returns the report of a pod.
-    pub(super) fn report(&self, pod: &PodName) -> Option<&MemberReport<'a>> {
+    pub(crate) fn report(&self, pod: &PodName) -> Option<&MemberReport<'a>> {
         self.reports.iter().find(|report| report.pod.meta.name == pod.0)
     }
 
@@ -288,12 +288,12 @@ impl<'a> VotingGroup<'a> {
     }
 
     /// The number of voters that remain after a removal, including those of other StatefulSets.
-    pub(super) fn count_remaining_voters(&self, request: &RemovalRequest<'_>) -> usize {
+    pub(crate) fn count_remaining_voters(&self, request: &RemovalRequest<'_>) -> usize {
         self.voters().without(|pod| request.removes(pod)).copies.len()
     }
 
     /// The reasons not to remove a member: the remaining voters need a quorum among themselves.
-    pub(super) fn removal_objections(&self, request: &RemovalRequest<'_>) -> Vec<Objection> {
+    pub(crate) fn removal_objections(&self, request: &RemovalRequest<'_>) -> Vec<Objection> {
         let own =
             self.report(&request.name).map_or_else(|| Known::unknown("pod not found"), |own| self.membership(own));
         if let (Known::Value(Membership::Listed(_)), Some(measured)) = (&own, self.several_leaders()) {
@@ -316,7 +316,7 @@ impl<'a> VotingGroup<'a> {
     }
 
     /// The reasons not to remove a member whose pod is deleted first: until it is removed, it counts as a voter that is down.
-    pub(super) fn removal_objections_after_stop(&self, request: &RemovalRequest<'_>) -> Vec<Objection> {
+    pub(crate) fn removal_objections_after_stop(&self, request: &RemovalRequest<'_>) -> Vec<Objection> {
         let (voters, mut objections) = (self.voters(), self.removal_objections(request));
         if voters.is_on(&request.name) && objections.iter().all(|one| one.can_be_overridden()) {
             let rule = "the other voters need a quorum to remove a member whose pod is deleted";
@@ -326,7 +326,7 @@ impl<'a> VotingGroup<'a> {
     }
 
     /// Builds the topology, as far as it is the same for all engines.
-    pub(super) fn topology(&self, workload: &Workload, version: Known<String>) -> Topology {
+    pub(crate) fn topology(&self, workload: &Workload, version: Known<String>) -> Topology {
         let responders: Vec<_> = self
             .reports
             .iter()

@@ -10,20 +10,20 @@ use crate::plan::{Check, Effect, EngineCheck, Operation, Step, Timeout, Undo, Wh
 const TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// How an engine removes a voter.
-pub(in crate::engine) struct VoterRemoval {
+pub(crate) struct VoterRemoval {
     /// Reads the member list and the state of the members.
-    pub(in crate::engine) read: for<'a> fn(&[&'a Pod], &[&ProbeOutput]) -> VotingGroup<'a>,
+    pub(crate) read: for<'a> fn(&[&'a Pod], &[&ProbeOutput]) -> VotingGroup<'a>,
     /// The name of the command in plans.
-    pub(in crate::engine) command_name: &'static str,
+    pub(crate) command_name: &'static str,
     /// Makes the command, which runs in another member's pod.
-    pub(in crate::engine) command: fn(&VotingMember) -> Operation,
+    pub(crate) command: fn(&VotingMember) -> Operation,
     /// Why a removed member cannot rejoin with its volume; `None` if it does so automatically.
-    pub(in crate::engine) stale_volume_reason: Option<&'static str>,
+    pub(crate) stale_volume_reason: Option<&'static str>,
 }
 
 impl VoterRemoval {
     /// Plans the removal.
-    pub(in crate::engine) fn plan(&self, answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
+    pub(crate) fn plan(&self, answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
         let group = (self.read)(answers.pods, answers.outputs);
         let stale_volume_reason = self.stale_volume_reason.map(str::to_owned);
         let undo = match stale_volume_reason.clone() {
@@ -49,7 +49,7 @@ impl VoterRemoval {
     }
 
     /// Evaluates whether a member was removed from the list.
-    pub(in crate::engine) fn judge(&self, check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
+    pub(crate) fn judge(&self, check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
         let group = (self.read)(answers.pods, answers.outputs);
         let Some(members) = group.members.value() else { return Verdict::unknown("no server returns the member list") };
         match check.code.as_str() {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::engine::tests::{blockers_of, findings_of, pod, roles, shown_states, without_pod};
+use crate::engines::tests::{blockers_of, findings_of, pod, roles, shown_states, without_pod};
 use crate::model::ObjectionKind;
 
 const ROLE_NAMES: RoleNames = RoleNames {

@@ -5,6 +5,7 @@ use super::{
     MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, evict, reattach_notes, restart_notes,
     stays_cordoned_note,
 };
+use crate::engine::FollowEmpty;
 use crate::model::{Node, NodeName, Objection, Rule};
 use crate::phrase::{bytes, kubectl, quantity};
 use crate::plan::{
@@ -89,7 +90,8 @@ pub(super) fn build_relocation(
     });
     let empty = request.strategy == Strategy::Rebuild;
     // Replicas of other engines refuse to follow a primary that has started empty.
-    let resyncs = empty || situation.engine.name == "redis" && situation.topology.has_manual_roles();
+    let resyncs =
+        empty || situation.engine.copies.follow_empty == FollowEmpty::Primary && situation.topology.has_manual_roles();
     let sources = source_claims(situation, &member.row.pod).filter(|_| resyncs);
     Relocation {
         member: member.row.pod.clone(),

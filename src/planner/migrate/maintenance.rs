@@ -24,7 +24,7 @@ impl MaintenanceSteps {
     pub(super) fn of(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Self {
         let request = situation.maintenance_request(&member.row.pod);
         let Maintenance { objections: _, mut before, rejoined_when, after } =
-            situation.with_answers(|answers| (situation.engine.maintenance)(answers, &request));
+            situation.with_answers(|answers| (situation.engine.restart.maintenance)(answers, &request));
         let healthy_when = all_healthy(situation, member);
         let healthy_after_undo = healthy_after_undo(situation, member);
         let rejoined = match before.first_mut() {
@@ -55,7 +55,7 @@ impl MaintenanceSteps {
 /// The engine's objections to taking the member down.
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
     let request = situation.maintenance_request(&member.row.pod);
-    situation.with_answers(|answers| (situation.engine.maintenance)(answers, &request)).objections
+    situation.with_answers(|answers| (situation.engine.restart.maintenance)(answers, &request)).objections
 }
 
 /// The checks at the end of an undo. It does not wait for a member that did not work before, and accepts one that was promoted meanwhile.

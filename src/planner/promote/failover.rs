@@ -372,7 +372,7 @@ pub(in crate::planner) fn find_failed_primary(
         (several, None) => Err(Rule::Unresponsive.unknown(format!("{} do not respond", list(several))).limit("each of them may be the primary, or have the newest data")
         .hint(
             situation
-                .with_answers(|answers| (situation.engine.promoter.as_ref()?.quorum_loss_hint)(answers))
+                .with_answers(|answers| (situation.engine.promoter.as_ref()?.manager.quorum_loss_hint)(answers))
                 .unwrap_or(if situation.topology.has_manual_roles() {
                     "bring other members back first; if no Service selects the primary, name it with --expected-primary"
                 } else {

@@ -428,7 +428,10 @@ fn check_roles_known(situation: &Situation<'_>, except: &[PodName]) -> Vec<Objec
 fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
     let owner = situation.report.head.owner.as_ref()?;
     // Patroni itself decides who is the primary, also if an operator created the StatefulSet.
-    let switch = owner.switch.as_ref().filter(|_| situation.engine.name != "patroni")?;
+    let switch = owner
+        .switch
+        .as_ref()
+        .filter(|_| !situation.engine.promoter.as_ref().is_some_and(|one| one.manager.overrules_operator))?;
     Some(
         Rule::Owner
             .permanent(format!("managed by {} ({})", owner.title, owner.by))

@@ -214,9 +214,14 @@ fn common_steps(
         let Effect::Command { pod, container, operation, description: _ } = reversal.effect else { return None };
         let description = format!("revert a preparation of the abandoned run on {}: {operation}", pod.name);
         let undo = Undo::NotNeeded { why: "it was only needed for the abandoned run".to_owned() };
-        crate::engine::is_cleanup(&operation).then(|| Step {
+        crate::engines::is_cleanup(&operation).then(|| Step {
             effect: Effect::Command { pod, container, description, operation },
-            requires: situation.engine.promoter.iter().flat_map(|promoter| (promoter.stays_primary)(primary)).collect(),
+            requires: situation
+                .engine
+                .promoter
+                .iter()
+                .flat_map(|promoter| (promoter.manager.stays_primary)(primary))
+                .collect(),
             ensures: Vec::new(),
             undo,
             ..confirm.clone()

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use super::{CONTROLLER_TIMEOUT, check_gitops, check_operator, check_revision, members};
+use crate::engine::FixedSettings;
 use crate::model::{
     ContainerName, Objection, Overrides, PodName, Rule, UpdateStrategy, is_same_quantity, parse_quantity,
 };
@@ -17,17 +18,6 @@ use crate::planner::restart::hold_step;
 use crate::planner::{Refusal, Situation};
 
 const USE_ROLLOUT: &str = "run `rollout --hold`, change the template, and run `rollout`";
-
-/// The settings that do not follow the size of the container: engines, settings for memory, settings for CPU.
-const FIXED_SETTINGS: &[(&[&str], &str, &str)] = &[
-    (&["postgres", "patroni", "citus"], "shared_buffers, work_mem, effective_cache_size", "max_parallel_workers"),
-    (&["mysql", "mariadb"], "innodb_buffer_pool_size", "its I/O and replication threads"),
-    (&["redis"], "maxmemory", "io-threads"),
-    (&["cassandra", "elasticsearch", "kafka", "zookeeper"], "the heap of the JVM", "its thread pools"),
-    (&["mongodb"], "the WiredTiger cache", "its thread pools"),
-    (&["rabbitmq"], "vm_memory_high_watermark", "the Erlang schedulers"),
-    (&["cockroachdb"], "--cache, --max-sql-memory", "GOMAXPROCS"),
-];
 
 /// A request for other CPU and memory.
 #[derive(Clone, Debug)]
@@ -169,8 +159,7 @@ pub fn resize_containers(
 }
 
 fn notes(situation: &Situation<'_>, to: &Resources) -> Vec<String> {
-    let known = FIXED_SETTINGS.iter().find(|(engines, ..)| engines.contains(&situation.engine.name));
-    let (_, memory, cpu) = known.copied().unwrap_or((&[], "its caches", "its threads"));
+    let FixedSettings { memory, cpu } = situation.engine.fixed_settings;
     let settings: Vec<&str> = to.requests.keys().map(|name| if name == "cpu" { cpu } else { memory }).collect();
     let source = match &situation.report.head.owner {
         Some(owner) if owner.reverts => "Git",

@@ -25,7 +25,7 @@ const SAFE_TIMEOUT: Timeout = Timeout::seconds(300);
 fn drain(situation: &Situation<'_>, row: &Row) -> Option<Step> {
     row.role.value().filter(|role| **role != Role::Detached && row.state == PodState::Ready)?;
     let server = member_server(situation, &row.pod).ok()?;
-    situation.with_answers(|answers| (situation.engine.drain)(answers, &server))
+    situation.with_answers(|answers| (situation.engine.restart.drain)(answers, &server))
 }
 
 /// Whether a primary makes the other members elect a new one before its restart.
@@ -39,7 +39,9 @@ pub(super) fn maintenance(situation: &Situation<'_>, row: &Row) -> Maintenance {
     if row.state != PodState::Ready {
         return Maintenance::default();
     }
-    situation.with_answers(|answers| (situation.engine.maintenance)(answers, &situation.maintenance_request(&row.pod)))
+    situation.with_answers(|answers| {
+        (situation.engine.restart.maintenance)(answers, &situation.maintenance_request(&row.pod))
+    })
 }
 
 /// Plans the restart of a member; `None` if it has no pod.

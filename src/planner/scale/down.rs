@@ -73,7 +73,7 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
         };
         format!("add a member again with `{command}`, not with kubectl scale{flags}")
     }));
-    notes.extend(crate::engine::addition_note(situation.engine).filter(|_| request.to == 2).map(str::to_owned));
+    notes.extend(situation.engine.addition.note.filter(|_| request.to == 2).map(str::to_owned));
     notes.extend(gitops::revert_notes(situation, request.to));
     let goal = Goal::ScaleDown { from: set.replicas, to: request.to };
     Ok(Plan { notes, steps, ..situation.plan(id, now, goal, accepted) })

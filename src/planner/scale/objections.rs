@@ -89,7 +89,7 @@ impl Members<'_, '_> {
 
     /// An unknown engine has no roles. With any other one, a member with an unknown role may be the primary.
     fn check_roles_known(&self) -> Vec<Objection> {
-        if !self.has_roles() && self.situation.report.head.engine.engine == "generic" {
+        if !self.has_roles() && self.situation.engine.is_generic() {
             return Vec::new();
         }
         let rule = "a member with an unknown role may have the newest data";

@@ -6,7 +6,7 @@ use super::down::{claim_deletion_note, delete_claim_step, remaining_claims_kept}
 use super::objections::scale_down_objections;
 use crate::analyze::report::{OrphanedClaim, Rollout};
 use crate::analyze::{is_primary_label, is_replica_label};
-use crate::engine::{self, Addition, AdditionRequest, OldVolume};
+use crate::engine::{Addition, AdditionRequest, OldVolume};
 use crate::model::{
     Code, Known, Member, Objection, ObjectionKind, Overrides, PodName, Role, Rule, Severity, Verdict, fence_taint,
 };
@@ -60,7 +60,7 @@ pub fn scale_up(situation: &Situation<'_>, request: &ScaleUp, id: RunId, now: Ti
             servers: &servers,
             launch_settings: &request.launch_settings,
         };
-        let addition = situation.with_answers(|answers| engine::addition(situation.engine, answers, &member));
+        let addition = situation.with_answers(|answers| situation.engine.addition(answers, &member));
         let mut found = addition.objections.clone();
         found.extend(check_template_role(situation));
         found.extend(check_orphaned(situation, &member, &orphaned, &addition.old_volume));
@@ -174,7 +174,7 @@ fn check_template_role(situation: &Situation<'_>) -> Option<Objection> {
     let is_for_primary = has_label(is_primary_label) || (is_one_of_several && !is_for_replicas);
     let risk = (is_for_primary && situation.topology.has_manual_roles())
         .then_some("may start a second primary")
-        .or_else(|| engine::join_risk(situation.engine).filter(|_| !is_for_replicas))?;
+        .or_else(|| situation.engine.addition.risk.filter(|_| !is_for_replicas))?;
     let measured = format!("the template of {} {risk}", set.display());
     let hint = if is_one_of_several && situation.topology.has_manual_roles() {
         "scale up the StatefulSet of the replicas"
@@ -237,7 +237,7 @@ fn check_deletion(situation: &Situation<'_>, pod: &PodName) -> Option<Objection>
     let why = match (critical, &situation.topology.members_without_pod) {
         (Some(finding), _) => finding.message.clone(),
         _ if situation.topology.primaries().count() == 1
-            && engine::has_full_copies(situation.engine)
+            && situation.engine.copies.are_full
             && !situation.is_sharded() =>
         {
             match clients::no_writes_routed(situation, pod) {
@@ -293,7 +293,7 @@ pub(in crate::planner) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -
         return Verdict::not_yet(finding.message.clone());
     }
     match &member.role {
-        Known::Unknown(_) if situation.engine.name == "generic" => Verdict::Holds,
+        Known::Unknown(_) if situation.engine.is_generic() => Verdict::Holds,
         Known::Unknown(why) => Verdict::unknown(format!("the role of {pod} is unknown ({why})")),
         Known::Value(Role::Detached) => Verdict::not_yet(format!("{pod} is not in the cluster yet")),
         Known::Value(Role::Primary | Role::StandbyLeader) => Verdict::not_yet(format!("{pod} runs as a primary")),

@@ -9,6 +9,7 @@ mod rows;
 
 use super::{Layout, Screen};
 use crate::analyze::report::Report;
+use crate::engines;
 use crate::model::Severity;
 use notes::Notes;
 
@@ -37,10 +38,7 @@ pub fn render(sets: &[Report], layout: Layout, screen: &Screen) -> String {
     out
 }
 
-/// Name of the engine for unrecognised databases.
-const NO_ENGINE: &str = "generic";
-
 /// Whether roles, lag and sessions can be read.
 fn knows_engine(report: &Report) -> bool {
-    report.head.engine.engine != NO_ENGINE
+    !engines::is_generic(&report.head.engine.engine)
 }

@@ -73,8 +73,7 @@ pub(crate) fn broken() -> Report {
         ..row("db", 0)
     };
     for (at, bytes) in [(1, 0), (2, 2 << 20)] {
-        report.rows[at].lag =
-            Some(Lag { bytes: Known::Value(bytes), delay_ms: Known::unknown("no primary to compare with") });
+        report.rows[at].lag = Some(Lag::new(Known::Value(bytes), Known::unknown("no primary to compare with")));
         report.rows[at].safe = Safe::No(vec![
             no_primary(),
             blocker(Rule::Pdb, "pdb/db allows no disruption (2 healthy, 2 required)", None),
@@ -308,7 +307,7 @@ pub(crate) fn blocker(rule: Rule, why: &str, next: Option<&str>) -> Objection {
 }
 
 fn lag(bytes: u64, delay_ms: u64) -> Lag {
-    Lag { bytes: Known::Value(bytes), delay_ms: Known::Value(delay_ms) }
+    Lag::new(Known::Value(bytes), Known::Value(delay_ms))
 }
 
 fn sessions(active: u32, idle: u32, idle_in_transaction: u32) -> Known<Sessions> {
@@ -320,7 +319,7 @@ fn pdb(allowed: i32) -> PdbSummary {
 }
 
 fn recognised(engine: &str, title: &str, by: &str) -> Recognised {
-    Recognised { engine: engine.to_owned(), title: title.to_owned(), by: by.to_owned() }
+    Recognised { engine: engine.to_owned(), title: title.to_owned(), by: by.to_owned(), is_by_ports: false }
 }
 
 /// The head of a healthy StatefulSet with 3 replicas.

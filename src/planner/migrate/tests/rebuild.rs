@@ -3,14 +3,13 @@
 use super::reattach::{network, objection_messages};
 use super::{cluster, situation, stages};
 use crate::analyze::tests::build::{Change, TestCluster, ago, mk_service};
-use crate::engine;
 use crate::model::{Allow, Heartbeat, Known, PodName, Role, Verdict};
 use crate::plan::{Check, Effect, Goal, JournalEntry, JournalEvent, Plan, Run, RunId};
 use crate::planner::migrate::{Migrate, Strategy, migrate};
 use crate::planner::{Refusal, Situation, judge, undo};
 
 fn plan_with_engine(cluster: &TestCluster, engine: &str, member: &str, request: &Migrate) -> Result<Plan, Refusal> {
-    let situation = Situation { engine: engine::by_name(engine).expect("an engine"), ..situation(cluster) };
+    let situation = Situation { engine: engines::by_name(engine).expect("an engine"), ..situation(cluster) };
     let request = Migrate { strategy: Strategy::Rebuild, ..request.clone() };
     let id = RunId("20261121-093015-001".to_owned());
     migrate(&situation, &PodName(member.to_owned()), &request, id, cluster.snapshot.taken_at)

@@ -1,0 +1,93 @@
+//! The nodetool probes and their output.
+
+use crate::engine::operation::operations;
+use crate::engine::script::{change_argv, probe_argv};
+use crate::engine::{MemberServer, answer};
+use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
+use crate::plan::{Step, Undo};
+
+/// Finds nodetool, port and credentials inside the container, and runs one command.
+const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("nodetool.sh"), include_str!("probe.sh"));
+
+/// Starts the decommission.
+const DECOMMISSION_SCRIPT: &str =
+    concat!(include_str!("../env_or_file.sh"), include_str!("nodetool.sh"), include_str!("decommission.sh"));
+
+/// Flushes the memtables and stops serving. It can be repeated.
+const DRAIN_SCRIPT: &str =
+    concat!(include_str!("../env_or_file.sh"), include_str!("nodetool.sh"), "attempt run_nodetool drain\nok\n");
+
+/// Last line of complete output.
+const END: &str = "end";
+
+/// A nodetool command.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Command {
+    /// The ring as the node sees it.
+    Status,
+    /// The node itself.
+    Info,
+    /// Mode and streams.
+    Netstats,
+    /// Schema versions and the replication of keyspaces.
+    DescribeCluster,
+    /// Running compactions.
+    CompactionStats,
+}
+
+impl Command {
+    const ALL: [Self; 5] = [Self::Status, Self::Info, Self::Netstats, Self::DescribeCluster, Self::CompactionStats];
+
+    /// ID of the probe.
+    pub(super) const fn id(self) -> &'static str {
+        match self {
+            Self::Status => "cassandra-status",
+            Self::Info => "cassandra-info",
+            Self::Netstats => "cassandra-netstats",
+            Self::DescribeCluster => "cassandra-describecluster",
+            Self::CompactionStats => "cassandra-compactionstats",
+        }
+    }
+
+    /// Name of the nodetool command.
+    fn name(self) -> &'static str {
+        match self {
+            Self::Status => "status",
+            Self::Info => "info",
+            Self::Netstats => "netstats",
+            Self::DescribeCluster => "describecluster",
+            Self::CompactionStats => "compactionstats",
+        }
+    }
+}
+
+operations! {
+    DECOMMISSION = "cassandra.decommission" () => |args| change_argv(DECOMMISSION_SCRIPT, args);
+    DRAIN = "cassandra.drain" () => |args| change_argv(DRAIN_SCRIPT, args);
+}
+
+/// Plans `nodetool drain`: the other nodes stop sending requests, and the next start has no commit log to replay.
+pub(super) fn drain(server: &MemberServer) -> Step {
+    let undo = Undo::Impossible { why: "a drained node serves again only after its restart".to_owned() };
+    server.drain(format!("drain {} (nodetool drain)", server.pod.name), DRAIN.with(&[]), undo)
+}
+
+/// Creates the probes.
+pub(super) fn probes(container: &ContainerName) -> Vec<Probe> {
+    let probe = |command: Command| Probe {
+        id: command.id(),
+        container: container.clone(),
+        argv: probe_argv(SCRIPT, &[command.name()]),
+    };
+    Command::ALL.map(probe).to_vec()
+}
+
+/// Returns the output of a command, if it is complete.
+pub(super) fn output_of<'a>(outputs: &[&'a ProbeOutput], pod: &Pod, command: Command) -> Result<&'a str, String> {
+    let text = answer::stdout_of(outputs, pod, command.id())?;
+    if text.is_empty() {
+        return Err("empty output".to_owned());
+    }
+    let body = text.trim_end_matches('\n').strip_suffix(END).filter(|text| text.is_empty() || text.ends_with('\n'));
+    body.filter(|_| text.ends_with('\n')).ok_or_else(|| "incomplete output".to_owned())
+}

@@ -1,0 +1,57 @@
+//! Promotion of a standby: like plain PostgreSQL; then the new primary's host name is set in `pg_dist_node`.
+
+use super::NodeList;
+use super::operations::{UPDATE_COORDINATOR, UPDATE_WORKER};
+use crate::engine::{OldPrimary, ProbeAnswers, Promotion, PromotionRequest};
+use crate::engines::postgres;
+use crate::model::{Rule, is_at};
+use crate::plan::{Check, EngineCheck, Step, Timeout, Undo};
+
+/// Timeout for a change of `pg_dist_node`, which waits for locks.
+const METADATA_TIMEOUT: Timeout = Timeout::seconds(180);
+
+/// Plans the promotion of a standby to the primary of its group.
+pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
+    let mut promotion = postgres::ENGINE.promotion(answers, request);
+    match update_node_list(answers, request) {
+        Ok(Some(step)) if !promotion.promote.is_empty() => {
+            promotion.notes.push("queries on its shards fail until pg_dist_node has the new primary".to_owned());
+            promotion.after.insert(0, step);
+        }
+        Ok(_) => {}
+        Err(why) => {
+            let measured = format!("entry of {} in pg_dist_node is unknown ({why})", request.candidate.pod.name);
+            let rule = "the coordinator must find the new primary in pg_dist_node";
+            promotion.objections.push(Rule::StillMember.unknown(measured).limit(rule));
+        }
+    }
+    promotion
+}
+
+/// Builds the step that updates the host name; none if it is a name that always resolves to the primary.
+fn update_node_list(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Result<Option<Step>, String> {
+    let (candidate, to) = (&request.candidate, &request.candidate.pod.name);
+    let from = match &request.old_primary {
+        OldPrimary::Healthy(member) => member.pod.name.as_str(),
+        OldPrimary::Failed(failed) => failed.pod.as_str(),
+    };
+    let pod = answers.pods.iter().find(|pod| pod.meta.name == *to).ok_or("pod not found")?;
+    let list = NodeList::read_coordinator(answers.outputs, pod)?;
+    let node = list.nodes.iter().find(|node| node.groupid == list.group).ok_or("its group is not listed")?;
+    let old = answers.pods.iter().find(|pod| pod.meta.name == from);
+    if !is_at(&pod.meta.namespace, from, None, &node.nodename) && !old.is_some_and(|old| old.is_host(&node.nodename)) {
+        return Ok(None);
+    }
+    let in_same_domain = node.nodename.strip_prefix(from).map(|domain| format!("{to}{domain}"));
+    let host = in_same_domain.or_else(|| candidate.host.clone()).ok_or("it has no DNS name")?;
+    let (port, group) = (node.nodeport.to_string(), node.groupid.to_string());
+    let update = if node.groupid == 0 { UPDATE_COORDINATOR } else { UPDATE_WORKER };
+    let params = [("pod", to.as_str()), ("host", &host), ("port", &port), ("group", &group)];
+    let found = EngineCheck::new("listed-as-primary", &params, format!("{to} is in pg_dist_node as the primary"));
+    let effect = candidate.command(
+        format!("set {to} as the primary in pg_dist_node (citus_update_node)"),
+        update.with(&[&node.nodeid.to_string(), &host, &port]),
+    );
+    let undo = Undo::NotNeeded { why: "pg_dist_node must have the current primary".to_owned() };
+    Ok(Some(Step::observed(effect, Check::Engine(found), undo, METADATA_TIMEOUT)))
+}

@@ -1,0 +1,61 @@
+//! etcd.
+//!
+//! Two probes per pod, each one run of etcdctl: the member's status and the member list. The official images have no shell, so
+//! etcdctl runs directly, with the `ETCDCTL_*` variables of its container. `client.sh` is used only when the container has variables
+//! that etcdctl does not understand. A learner returns no member list. The recordings in `tests/data/etcd` are from etcd 3.4.23 and
+//! 3.6.8.
+
+mod addition;
+mod client;
+mod findings;
+mod removal;
+mod status;
+mod topology;
+
+#[cfg(test)]
+mod tests;
+
+use crate::engine::fingerprint::Fingerprint;
+use crate::engine::{AdditionMethod, Engine, Joining, Operations, RemovalMethod, Resync};
+
+/// How a workload is recognised as etcd.
+const FINGERPRINT: Fingerprint = Fingerprint {
+    labels: &[("app.kubernetes.io/name", Some("etcd")), ("etcd_cluster", None)],
+    images: &["etcd"],
+    sidecars: &[
+        "exporter", "metrics", "operator", "backup", "restore", "defrag", "snapshot", "browser", "keeper", "proxy",
+        "gateway", "init", "druid", "ui", "client",
+    ],
+    ports: &[[2379, 2380]],
+    variables: &["ETCD_INITIAL_CLUSTER", "ETCD_INITIAL_CLUSTER_TOKEN", "ETCD_INITIAL_ADVERTISE_PEER_URLS"],
+};
+
+/// The entry in `ENGINES`.
+pub(super) const ENGINE: Engine = Engine {
+    name: "etcd",
+    title: "etcd",
+    recognition: &FINGERPRINT,
+    probes: |workload, _, container| client::probes(workload, container),
+    read: topology::topology,
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    leader_transfer_hint: Some(
+        "to move the leader anyway, run `etcdctl move-leader ID` in the leader's pod; `etcdctl member list` \
+              shows the IDs",
+    ),
+    resync: Resync::Never(
+        "an etcd member cannot restart with an empty volume: it must be removed and added as a new member",
+    ),
+    is_verified: true,
+    role_probes: &[client::Query::Status.id()],
+    quorum_ports: &[2380],
+    operations: Operations { id_lookup: client::id_lookup, ..client::OPERATIONS },
+    addition: AdditionMethod {
+        joining: Joining::Steps(addition::addition),
+        note: Some(
+            "scale-up needs initial-cluster-state=existing in the pod template: if that is missing, set it first, \
+             while a member can restart without a loss of quorum",
+        ),
+        ..AdditionMethod::VERIFIED
+    },
+    ..Engine::UNKNOWN
+};

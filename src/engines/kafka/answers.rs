@@ -1,0 +1,216 @@
+//! Probes of a broker and their output: partitions and the controller quorum.
+
+use std::collections::BTreeSet;
+
+use crate::engine::answer::one_line;
+use crate::engine::script::probe_argv;
+use crate::engine::sections::Sections;
+use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
+use crate::phrase::few;
+
+/// ID of the probe for partitions.
+pub(super) const TOPICS: &str = "kafka";
+
+/// ID of the probe for the controller quorum.
+pub(super) const VOTERS: &str = "kafka-voters";
+
+const SCRIPT: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("../sections.sh"),
+    include_str!("tool.sh"),
+    include_str!("probe.sh")
+);
+
+/// Creates the probes.
+pub(super) fn probes(container: &ContainerName) -> Vec<Probe> {
+    [TOPICS, VOTERS].map(|id| Probe { id, container: container.clone(), argv: probe_argv(SCRIPT, &[id]) }).into()
+}
+
+/// A partition and its replicas.
+pub(super) struct Partition<'a> {
+    pub(super) topic: &'a str,
+    pub(super) number: u32,
+    /// Whether it has a leader.
+    has_leader: bool,
+    pub(super) replicas: Vec<u32>,
+    pub(super) in_sync: Vec<u32>,
+    /// `min.insync.replicas` of its topic.
+    pub(super) min_in_sync: usize,
+    /// Whether it is being reassigned.
+    pub(super) is_reassigning: bool,
+    /// Whether its topic has throttled replicas.
+    pub(super) is_throttled: bool,
+}
+
+impl Partition<'_> {
+    pub(super) fn name(&self) -> String {
+        format!("{}[{}]", one_line(self.topic), self.number)
+    }
+
+    /// Whether it accepts writes with `acks=all`.
+    pub(super) fn accepts_writes(&self) -> bool {
+        // Newer versions cap min.insync.replicas at the number of replicas.
+        self.has_leader && self.in_sync.len() >= self.min_in_sync.min(self.replicas.len())
+    }
+
+    pub(super) fn is_on(&self, id: u32) -> bool {
+        self.replicas.contains(&id)
+    }
+}
+
+/// A voting controller.
+pub(super) struct Voter<'a> {
+    pub(super) id: u32,
+    /// Its directory ID; with a static quorum, all have the same one.
+    pub(super) directory: &'a str,
+    /// Whether it fetches from the leader.
+    pub(super) is_fetching: bool,
+}
+
+/// A controller fetches from the leader several times per second. It counts as down after this long without a fetch.
+const FETCH_TIMEOUT_MS: u64 = 10_000;
+
+impl Voter<'_> {
+    /// Whether the quorum is static: configured on every server in `controller.quorum.voters`.
+    pub(super) fn is_static(&self) -> bool {
+        self.directory.bytes().all(|letter| letter == b'A')
+    }
+}
+
+/// A server that has responded.
+pub(super) struct Server<'a> {
+    /// The cluster ID on its volume.
+    pub(super) cluster: Option<&'a str>,
+    pub(super) id: u32,
+    /// Its `broker.rack`.
+    pub(super) rack: Option<&'a str>,
+    /// The partitions of the cluster; `None` for a controller without a broker.
+    pub(super) partitions: Option<Vec<Partition<'a>>>,
+    /// The topics with a partition on its volumes, one in each line.
+    stored_topics: &'a str,
+}
+
+impl Server<'_> {
+    /// Why its partitions are unknown, if it stores topics that the probe's user may not describe.
+    pub(super) fn hidden_topics(&self) -> Option<String> {
+        let listed: BTreeSet<&str> = self.partitions.iter().flatten().map(|partition| partition.topic).collect();
+        let is_hidden = |topic: &&str| !listed.contains(topic) && *topic != "__cluster_metadata";
+        let hidden: Vec<String> = self.stored_topics.lines().filter(is_hidden).map(one_line).collect();
+        (!hidden.is_empty()).then(|| format!("it stores {}, which the login may not describe (ACLs)", few(&hidden)))
+    }
+}
+
+/// A pod and the output of its server.
+pub(super) struct ProbedPod<'a> {
+    pub(super) pod: &'a Pod,
+    pub(super) server: Result<Server<'a>, String>,
+    pub(super) voters: Result<Vec<Voter<'a>>, String>,
+}
+
+impl<'a> ProbedPod<'a> {
+    pub(super) fn all(pods: &[&'a Pod], outputs: &[&'a ProbeOutput]) -> Vec<Self> {
+        let mut all: Vec<Self> = pods.iter().map(|pod| Self::read(pod, outputs)).collect();
+        let ids: Vec<u32> = all.iter().filter_map(Self::id).collect();
+        for probed in &mut all {
+            if let Some(id) = probed.id().filter(|id| ids.iter().filter(|one| *one == id).count() > 1) {
+                probed.server = Err(format!("several pods report broker ID {id}"));
+            }
+        }
+        all
+    }
+
+    fn read(pod: &'a Pod, outputs: &[&'a ProbeOutput]) -> Self {
+        let voters = Sections::read(outputs, pod, VOTERS).and_then(|sections| voters(sections.text("voters")?));
+        let server = Sections::read(outputs, pod, TOPICS).and_then(|sections| {
+            let id = sections.text("id")?.trim().parse().map_err(|_| "its broker ID is unknown")?;
+            let partitions = if sections.text("roles").is_ok_and(|roles| roles.trim() == "controller") {
+                // Only the other probe shows that a controller responds.
+                voters.as_ref().map_err(Clone::clone)?;
+                None
+            } else {
+                Some(partitions(sections.text("topics")?)?)
+            };
+            let optional = |name| sections.text(name).ok().map(str::trim);
+            Ok(Server {
+                id,
+                cluster: optional("cluster"),
+                rack: optional("rack"),
+                partitions,
+                stored_topics: optional("stored").unwrap_or_default(),
+            })
+        });
+        Self { pod, server, voters }
+    }
+
+    pub(super) fn id(&self) -> Option<u32> {
+        self.server.as_ref().ok().map(|server| server.id)
+    }
+
+    /// The partitions of the cluster, if the pod has a broker that responded.
+    pub(super) fn partitions(&self) -> Option<&[Partition<'a>]> {
+        self.server.as_ref().ok()?.partitions.as_deref()
+    }
+}
+
+/// Returns a filter for live brokers. After a broker has died, it is listed as in sync and as leader for some seconds. So while any pod does
+/// not respond, only brokers that respond themselves count.
+pub(super) fn running_brokers(probed_pods: &[ProbedPod<'_>]) -> impl Fn(u32) -> bool {
+    let ids: Vec<u32> = probed_pods.iter().filter_map(ProbedPod::id).collect();
+    let all_responded = ids.len() == probed_pods.len();
+    move |id| all_responded || ids.contains(&id)
+}
+
+/// Value of a key in a line with tab-separated cells: `Isr: 2,3,1`.
+fn cell<'a>(line: &'a str, key: &str) -> Option<&'a str> {
+    line.split('\t').find_map(|cell| cell.trim().strip_prefix(key)?.strip_prefix(':').map(str::trim))
+}
+
+fn ids(text: &str) -> Option<Vec<u32>> {
+    text.split(',').filter(|id| !id.is_empty()).map(|id| id.trim().parse().ok()).collect()
+}
+
+/// Parses the output: one line per topic, followed by one line per partition.
+fn partitions(text: &str) -> Result<Vec<Partition<'_>>, String> {
+    let (mut min_in_sync, mut is_throttled) = (1, false);
+    let mut found = Vec::new();
+    for line in text.lines().filter(|line| !line.trim().is_empty()) {
+        if let Some(settings) = cell(line, "Configs") {
+            let configured = settings.split(',').find_map(|setting| setting.strip_prefix("min.insync.replicas="));
+            min_in_sync = configured.and_then(|number| number.parse().ok()).unwrap_or(1);
+            let mut throttled =
+                settings.split(',').filter_map(|one| one.split_once(".replication.throttled.replicas="));
+            is_throttled = throttled.any(|(_, replicas)| !replicas.is_empty());
+            continue;
+        }
+        let partition = || {
+            let (topic, number) = (cell(line, "Topic")?, cell(line, "Partition")?.parse().ok()?);
+            let (replicas, in_sync) = (ids(cell(line, "Replicas")?)?, ids(cell(line, "Isr")?)?);
+            let has_leader = cell(line, "Leader")?.parse::<u32>().is_ok(); // else "none"
+            let is_reassigning = ["Adding Replicas", "Removing Replicas"]
+                .iter()
+                .any(|key| cell(line, key).is_some_and(|ids| !ids.is_empty()));
+            Some(Partition { topic, number, has_leader, replicas, in_sync, min_in_sync, is_reassigning, is_throttled })
+        };
+        found.push(partition().ok_or_else(|| format!("unexpected output: {}", one_line(line)))?);
+    }
+    Ok(found)
+}
+
+/// Parses the voters; observers have no vote.
+fn voters<'t>(text: &'t str) -> Result<Vec<Voter<'t>>, String> {
+    let lines = text.lines().skip(1).filter(|line| !line.trim().is_empty());
+    let rows: Vec<Vec<&str>> = lines.map(|line| line.trim_end().split('\t').map(str::trim).collect()).collect();
+    // The leader reports the current time as that of its last fetch.
+    let now: Option<u64> =
+        rows.iter().filter(|cells| cells.last() == Some(&"Leader")).find_map(|cells| cells.get(4)?.parse().ok());
+    let voter = |cells: &Vec<&'t str>| {
+        let [id, directory, end, _, fetched, .., status] = cells.as_slice() else { return None };
+        // A failed controller keeps its last offset; after an election it has -1.
+        let is_recent = now.zip(fetched.parse::<u64>().ok()).is_none_or(|(now, at)| at + FETCH_TIMEOUT_MS > now);
+        let is_fetching = end.parse::<i64>().ok()? >= 0 && is_recent;
+        Some((Voter { id: id.parse().ok()?, directory, is_fetching }, matches!(*status, "Leader" | "Follower")))
+    };
+    let all: Option<Vec<(Voter<'_>, bool)>> = rows.iter().map(voter).collect();
+    let all = all.filter(|all| !all.is_empty()).ok_or("unexpected output: no voters")?;
+    Ok(all.into_iter().filter_map(|(voter, votes)| votes.then_some(voter)).collect())
+}

@@ -1,0 +1,61 @@
+//! Kafka in KRaft mode: brokers hold replicas of partitions, controllers form the metadata quorum; many servers are both.
+//!
+//! Two probes per pod (`probe.sh`), in parallel because each starts a JVM. Changes are sent through a remaining broker (`change.sh`).
+//! The recordings in `tests/data/kafka` are from Kafka 3.9.1.
+
+mod answers;
+mod assignment;
+mod removal;
+#[cfg(test)]
+mod tests;
+mod topology;
+
+use crate::engine::fingerprint::Fingerprint;
+use crate::engine::{AdditionMethod, Engine, FixedSettings, Operations, RemovalMethod, Resync};
+
+/// How a workload is recognised as Kafka.
+const FINGERPRINT: Fingerprint = Fingerprint {
+    labels: &[("app.kubernetes.io/name", Some("kafka"))],
+    images: &["kafka"],
+    sidecars: &[
+        "exporter",
+        "connect",
+        "ui",
+        "manager",
+        "bridge",
+        "rest",
+        "operator",
+        "init",
+        "metrics",
+        "jmx",
+        "proxy",
+        "client",
+        "registry",
+        "mirror",
+        "provisioning",
+    ],
+    ports: &[[9092, 9093]],
+    variables: &["KAFKA_NODE_ID", "KAFKA_PROCESS_ROLES", "KAFKA_CFG_PROCESS_ROLES", "KAFKA_ADVERTISED_LISTENERS"],
+};
+
+/// The entry in `ENGINES`.
+pub(super) const ENGINE: Engine = Engine {
+    name: "kafka",
+    title: "Kafka",
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| answers::probes(container),
+    read: topology::topology,
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    leader_transfer_hint: Some(
+        "each partition has its own leader; `kafka-leader-election --election-type preferred` distributes the \
+              leaders",
+    ),
+    resync: Resync::Planned(crate::engine::rebuild::unless_voter),
+    is_verified: true,
+    // Only the second probe shows that a controller without a broker responds.
+    role_probes: &[answers::TOPICS, answers::VOTERS],
+    operations: Operations { pipes: &[(removal::NO_INPUT, removal::ADD_CONTROLLER)], ..removal::OPERATIONS },
+    fixed_settings: FixedSettings::JVM,
+    addition: AdditionMethod::by_template_or("kafka-metadata-quorum.sh add-controller"),
+    ..Engine::UNKNOWN
+};

@@ -1,0 +1,317 @@
+//! MongoDB replica sets: a primary, secondaries, and arbiters that only vote.
+//!
+//! One probe per pod with `mongosh`. `tests/data/mongodb` was recorded with mongosh 2.12.0.
+
+mod removal;
+#[cfg(test)]
+mod tests;
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::engine::addition::{separate_cluster, unlisted_member};
+use crate::engine::answer::one_line;
+use crate::engine::fingerprint::Fingerprint;
+use crate::engine::script::single_probe;
+use crate::engine::sections::Sections;
+use crate::engine::{AdditionMethod, Engine, FixedSettings, RemovalMethod, Restart, Resync};
+use crate::model::{
+    Code, Finding, Known, Lag, Member, Needs, Part, PartCopy, Pod, ProbeOutput, Role, Rule, Sessions, Severity,
+    Topology, Workload,
+};
+use crate::phrase::count;
+
+/// How a workload is recognised as MongoDB.
+const FINGERPRINT: Fingerprint = Fingerprint {
+    labels: &[("app.kubernetes.io/name", Some("mongodb")), ("app.kubernetes.io/name", Some("percona-server-mongodb"))],
+    images: &["mongo", "mongodb"],
+    sidecars: &["exporter", "express", "mongos", "operator", "agent", "backup", "init", "ui", "metrics", "client"],
+    ports: &[],
+    variables: &["MONGO_INITDB_ROOT_USERNAME", "MONGODB_REPLICA_SET_MODE", "MONGODB_REPLICA_SET_NAME"],
+};
+
+/// Name of the engine and ID of the probe.
+const ID: &str = "mongodb";
+
+/// Queries a member, or changes the members through the primary.
+const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("probe.sh"));
+
+/// The entry in `ENGINES`.
+pub(super) const ENGINE: Engine = Engine {
+    name: ID,
+    title: "MongoDB",
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| single_probe(ID, container, SCRIPT),
+    read,
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    restart: Restart { drain: removal::step_down, ..Restart::PLAIN },
+    leader_transfer_hint: Some(
+        "run `rs.stepDown()` on the primary: an up-to-date secondary becomes the primary, or nothing changes",
+    ),
+    resync: Resync::Planned(|_, _| {
+        crate::engine::Rebuild::by_template("starts a new replica set if its template initiates one")
+    }),
+    role_probes: &[ID],
+    operations: removal::OPERATIONS,
+    fixed_settings: FixedSettings { memory: "the WiredTiger cache", cpu: "its thread pools" },
+    addition: AdditionMethod::by_template_or("rs.add(HOST)"),
+    ..Engine::UNKNOWN
+};
+
+/// Response to `hello`, which needs no login.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Hello {
+    is_writable_primary: bool,
+    /// Missing on a standalone server.
+    #[serde(default)]
+    secondary: bool,
+    #[serde(default)]
+    arbiter_only: bool,
+    set_name: Option<String>,
+    /// Its host in the replica set.
+    me: Option<String>,
+    /// `isdbgrid` on a `mongos` router.
+    msg: Option<String>,
+}
+
+/// The replica set as one member reports it (`rs.status()`).
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Status {
+    set: String,
+    members: Vec<MemberStatus>,
+    voting_members_count: Option<usize>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct MemberStatus {
+    name: String,
+    state_str: String,
+    #[serde(rename = "self", default)]
+    is_self: bool,
+    optime: Option<OpTime>,
+    #[serde(default)]
+    sync_source_host: String,
+    /// Why another member is not reachable.
+    #[serde(default)]
+    last_heartbeat_message: String,
+}
+
+/// The configured members with all their settings (`rs.conf()`).
+#[derive(Deserialize)]
+struct Configuration {
+    members: Vec<Value>,
+}
+
+#[derive(Clone, Copy, PartialEq, Deserialize)]
+struct OpTime {
+    ts: Timestamp,
+}
+
+#[derive(Clone, Copy, PartialEq, Deserialize)]
+struct Timestamp {
+    #[serde(rename = "$timestamp")]
+    at: OplogPosition,
+}
+
+/// Timestamp of an oplog entry: seconds, and a counter within the second.
+#[derive(Clone, Copy, PartialEq, Deserialize)]
+struct OplogPosition {
+    t: u64,
+    i: u64,
+}
+
+impl MemberStatus {
+    fn is_up(&self) -> bool {
+        matches!(self.state_str.as_str(), "PRIMARY" | "SECONDARY" | "ARBITER")
+    }
+
+    fn belongs_to(&self, pod: &Pod) -> bool {
+        let host = self.name.rsplit_once(':').map_or(self.name.as_str(), |(host, _)| host);
+        pod.is_host(host)
+    }
+}
+
+/// Output of one pod.
+struct Answer {
+    hello: Hello,
+    status: Result<Status, String>,
+    configuration: Result<Configuration, String>,
+    connections: Known<u32>,
+    version: Known<String>,
+}
+
+impl Answer {
+    fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
+        let sections = Sections::read(outputs, pod, ID)?;
+        let hello: Hello = sections.json("hello")?;
+        if hello.msg.as_deref() == Some("isdbgrid") {
+            return Err("it is a mongos router, not a member of a replica set".to_owned());
+        }
+        Ok(Self {
+            hello,
+            status: sections.json("status"),
+            configuration: sections.json("configuration"),
+            connections: sections.json("connections").map_or_else(Known::Unknown, Known::Value),
+            version: sections
+                .json::<String>("version")
+                .map_or_else(Known::Unknown, |text| Known::Value(one_line(&text))),
+        })
+    }
+
+    /// The member's own position in the oplog.
+    fn position(&self) -> Option<OplogPosition> {
+        let own = self.status.as_ref().ok()?.members.iter().find(|one| one.is_self)?;
+        Some(own.optime?.ts.at)
+    }
+}
+
+fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
+    let all: Vec<(&Pod, Result<Answer, String>)> = pods.iter().map(|pod| (*pod, Answer::read(outputs, pod))).collect();
+    let answers = || all.iter().filter_map(|(pod, answer)| Some((*pod, answer.as_ref().ok()?)));
+    let why = all.iter().find_map(|(_, answer)| answer.as_ref().err());
+    // The version of the primary stands for all: a rolling upgrade ends with it.
+    let first = answers().max_by_key(|(_, answer)| answer.hello.is_writable_primary);
+    let primaries = answers().map(|(_, answer)| answer).filter(|answer| answer.hello.is_writable_primary);
+    // A member that has started a replica set of its own is a primary, too.
+    let primary = primaries.max_by_key(|answer| answer.status.as_ref().map_or(0, |status| status.members.len()));
+    // Only the primary's own position is current: the other members know a value that is seconds old.
+    let newest = primary.and_then(Answer::position);
+    let statuses = || answers().filter_map(|(pod, answer)| Some((pod, answer.status.as_ref().ok()?)));
+    let status = statuses()
+        .map(|(_, status)| status)
+        .reduce(|one, other| if other.members.len() > one.members.len() { other } else { one });
+    let is_alone =
+        |(_, own): &(&Pod, &Status)| own.members.len() == 1 && status.is_some_and(|largest| largest.members.len() > 1);
+    let separate = statuses()
+        .filter(is_alone)
+        .map(|(pod, _)| separate_cluster(&ENGINE, &pod.name(), "its replica set has no other member"));
+    let has_pod = |one: &MemberStatus| pods.iter().any(|pod| one.belongs_to(pod));
+    let unresponsive: Vec<&Pod> = all.iter().filter(|(_, answer)| answer.is_err()).map(|(pod, _)| *pod).collect();
+    let dead = |status: &Status| {
+        let without_pod = status.members.iter().filter(|one| !one.is_up() && !has_pod(one));
+        without_pod.map(|one| one_line(&one.name)).collect()
+    };
+    let votes_unknown = |(pod, answer): (&Pod, &Answer)| {
+        let why = Known::Unknown(parts(pod, answer, primary, &unresponsive).err()?);
+        Some(Rule::Quorum.for_now(why).about(pod.name()))
+    };
+    let is_unlisted = |(pod, answer): &(&Pod, &Answer)| {
+        let members = primary.and_then(|primary| primary.status.as_ref().ok()).map(|status| &status.members);
+        let Hello { is_writable_primary, secondary, arbiter_only, .. } = answer.hello;
+        !(is_writable_primary || secondary || arbiter_only)
+            && members.is_some_and(|members| !members.iter().any(|one| one.belongs_to(pod)))
+    };
+    Topology {
+        findings: answers()
+            .filter(is_unlisted)
+            .map(|(pod, _)| unlisted_member(&ENGINE, &pod.name()))
+            .chain(separate)
+            .chain(no_valid_configuration(workload, &all))
+            .collect(),
+        version: first.map_or_else(
+            || Known::unknown(why.map_or("no pods", String::as_str)),
+            |(_, answer)| answer.version.clone(),
+        ),
+        members: all.iter().map(|(pod, answer)| member(pod, answer, newest)).collect(),
+        members_without_pod: Known::or_unknown(status.map(dead), "no member reports the replica set"),
+        listed_hosts: status.iter().flat_map(|status| &status.members).map(|member| member.name.clone()).collect(),
+        cluster: status
+            .map(|status| format!("replica set {}, {}", one_line(&status.set), count(status.members.len(), "member"))),
+        parts: answers()
+            .filter_map(|(pod, answer)| parts(pod, answer, primary, &unresponsive).ok())
+            .flatten()
+            .collect(),
+        objections: answers().filter_map(votes_unknown).collect(),
+        ..Topology::unknown([], "")
+    }
+}
+
+/// Reports a replica set in which no member is the primary or a secondary.
+fn no_valid_configuration(workload: &Workload, all: &[(&Pod, Result<Answer, String>)]) -> Option<Finding> {
+    let is_idle = |(_, answer): &(&Pod, Result<Answer, String>)| {
+        answer.as_ref().is_ok_and(|Answer { hello, .. }| {
+            !(hello.is_writable_primary || hello.secondary || hello.set_name.is_some())
+        })
+    };
+    (!all.is_empty() && all.iter().all(is_idle)).then_some(())?;
+    let subject = workload.database_display();
+    let message = format!("{subject} has no member with a valid replica set configuration");
+    Some(
+        Finding::new(Severity::Critical, Code::NoPrimary, &subject, message)
+            .why("nothing can be read or written")
+            .option("if their addresses have changed, run `rs.reconfig(CONFIG, {force: true})` with DNS names on the member with the newest data", None)
+            .option("if the replica set is new, run `rs.initiate()` on one member", None),
+    )
+}
+
+fn member(pod: &Pod, answer: &Result<Answer, String>, newest: Option<OplogPosition>) -> Member {
+    let answer = match answer {
+        Ok(answer) => answer,
+        Err(why) => return Member { stores_data: Known::unknown(why), ..Member::unknown(pod.name(), why) },
+    };
+    let Hello { is_writable_primary, secondary, arbiter_only, set_name, .. } = &answer.hello;
+    let own = answer.status.as_ref().map(|status| status.members.iter().find(|one| one.is_self));
+    let state = own.as_ref().ok().copied().flatten().map(|own| one_line(&own.state_str));
+    let role = match (is_writable_primary, secondary) {
+        (true, _) => Role::Primary,
+        (_, true) => Role::Replica,
+        _ => Role::Detached,
+    };
+    let idle = || if set_name.is_some() { "neither primary nor secondary" } else { "not in a replica set" }.to_owned();
+    let receiving = own.as_ref().map(|own| own.is_some_and(|own| !own.sync_source_host.is_empty()));
+    let is_cut_off = role == Role::Replica && receiving == Ok(false);
+    let others = answer.status.iter().flat_map(|status| &status.members).filter(|one| !one.is_self && !one.is_up());
+    let heartbeat_error = others.map(|one| &one.last_heartbeat_message).find(|message| !message.is_empty());
+    Member {
+        role: Known::Value(role),
+        stores_data: Known::Value(!arbiter_only),
+        shown_as: match role {
+            // An arbiter votes but has no data.
+            Role::Detached if *arbiter_only => Some("arbiter".to_owned()),
+            Role::Detached => Some(state.unwrap_or_else(idle)),
+            Role::Primary | Role::Replica | Role::StandbyLeader | Role::Peer => None,
+        },
+        lag: (role == Role::Replica).then(|| lag(answer, newest)),
+        receiving: (role == Role::Replica)
+            .then(|| receiving.map_or_else(|why| Known::unknown(why.as_str()), Known::Value)),
+        replication: heartbeat_error.filter(|_| is_cut_off).map(|error| format!("heartbeat: {}", one_line(error))),
+        sessions: answer.connections.clone().map(|unclassified| Sessions { unclassified, ..Sessions::default() }),
+        ..Member::unknown(pod.name(), "")
+    }
+}
+
+/// Replication lag. Oplog positions are timestamps, so the lag in bytes is known only when it is zero.
+fn lag(answer: &Answer, newest: Option<OplogPosition>) -> Lag {
+    let (Some(primary), Some(own)) = (newest, answer.position()) else {
+        let why = answer.status.as_ref().err().map_or("no response from the primary to compare with", String::as_str);
+        return Lag::unknown(why);
+    };
+    if primary == own {
+        return Lag::NONE;
+    }
+    Lag::of_timestamps(primary.t.saturating_sub(own.t).saturating_mul(1000))
+}
+
+/// The voters and those with data, as the member of a pod reports them, or why they are unknown. Other members notice an unresponsive one only
+/// after some seconds, so members without a response do not count.
+fn parts(pod: &Pod, answer: &Answer, primary: Option<&Answer>, unresponsive: &[&Pod]) -> Result<Vec<Part>, String> {
+    // An arbiter has no users: without the localhost exception, its status cannot be read. The primary's is used instead.
+    let instead = primary.filter(|_| answer.hello.arbiter_only && answer.status.is_err());
+    let is_own = |one: &MemberStatus| if instead.is_some() { one.belongs_to(pod) } else { one.is_self };
+    let status =
+        instead.unwrap_or(answer).status.as_ref().map_err(|why| format!("the voting members are unknown ({why})"))?;
+    let voting = status.voting_members_count.ok_or("this version does not report how many members vote")?;
+    if voting != status.members.len() || !status.members.iter().any(is_own) {
+        return Err("some members have no vote, and it is unknown which".to_owned());
+    }
+    let is_up = |one: &MemberStatus| one.is_up() && !unresponsive.iter().any(|pod| one.belongs_to(pod));
+    let vote = |one: &MemberStatus| PartCopy::new(is_own(one).then(|| pod.name()), is_up(one));
+    // Arbiters raise the majority, but acknowledge no writes.
+    let copies: Vec<PartCopy> = status.members.iter().filter(|one| one.state_str != "ARBITER").map(vote).collect();
+    let needs = Needs::Writable(copies.len().min(voting / 2 + 1), "with write concern majority");
+    let writers = (copies.len() < voting).then(|| Part::data("replica set", one_line(&status.set), needs, copies));
+    Ok(std::iter::once(Part::voters("voter", status.members.iter().map(vote))).chain(writers).collect())
+}

@@ -1,0 +1,107 @@
+//! MySQL and MariaDB: GTID replication, Group Replication and Galera Cluster.
+//!
+//! One probe per pod: the server's own client prints a few tables (`client.sh`, `probe.sh`). Both engines use it; the answer
+//! decides the product, and whether the server belongs to a group or to a Galera cluster. Otherwise a server with a
+//! replication channel is a replica, whatever its `read_only`, and a writable one without a channel is a primary.
+//! `tests/data/mysql` and `tests/data/mariadb` were recorded from MySQL 9.7.4 and MariaDB 10.11.18.
+
+mod channel;
+mod completeness;
+mod findings;
+mod galera;
+mod group;
+mod history;
+mod operations;
+mod probe;
+mod probed_pod;
+mod promotion;
+mod rebuild;
+mod recognise;
+mod removal;
+mod result_tables;
+mod semi_sync;
+mod server;
+mod topology;
+
+#[cfg(test)]
+mod tests;
+
+use crate::engine::peers::unresponsive_peers;
+use crate::engine::{
+    AdditionMethod, Copies, Engine, FailoverManager, FixedSettings, FollowEmpty, Joining, Operations, Promoter,
+    RemovalMethod, Restart, Resync,
+};
+use crate::model::{Pod, ProbeOutput, Topology, Workload};
+use probed_pod::ProbedPod;
+use server::Server;
+
+/// MySQL and Percona Server.
+pub(super) const MYSQL: Engine = Engine {
+    name: "mysql",
+    title: "MySQL",
+    is_verified: true,
+    recognition: &recognise::MYSQL,
+    probes: |_, _, container| vec![probe::probe(container)],
+    read,
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    resync: Resync::Verified(rebuild::rebuild),
+    restart: Restart {
+        // Listing the tables by storage engine opens all their files.
+        note: Some(
+            "a restart EMPTIES tables with ENGINE=MEMORY, which can stop replication, and reverts SET GLOBAL, also of read_only",
+        ),
+        ..Restart::PLAIN
+    },
+    promoter: Some(Promoter {
+        judge: promotion::judge,
+        measure_data_loss: promotion::measure_data_loss,
+        repair: promotion::repair,
+        disconnect_clients: || Some(operations::DISCONNECT_CLIENTS.with(&[])),
+        manager: FailoverManager { is_active: promotion::is_group, ..FailoverManager::NONE },
+        ..Promoter::new(promotion::promotion, 3306)
+    }),
+    role_probes: &[probe::ID],
+    without_free_text: |id, text| (id == probe::ID).then(|| result_tables::without_error_texts(text)),
+    operations: Operations { pipes: operations::PIPES, cleanups: operations::CLEANUPS, ..operations::OPERATIONS },
+    copies: Copies { follow_empty: FollowEmpty::FirstPeer, ..Copies::USUAL },
+    fixed_settings: FixedSettings { memory: "innodb_buffer_pool_size", cpu: "its I/O and replication threads" },
+    addition: AdditionMethod {
+        joining: Joining::Template(rebuild::check_addition),
+        risk: Some("may start a second primary"),
+        ..AdditionMethod::BY_TEMPLATE
+    },
+    ..Engine::UNKNOWN
+};
+
+/// MariaDB.
+pub(super) const MARIADB: Engine = Engine {
+    name: "mariadb",
+    title: "MariaDB",
+    recognition: &recognise::MARIADB,
+    copies: Copies { accept_privileged_writes: true, ..MYSQL.copies },
+    // It uses those of MySQL.
+    operations: Operations::NONE,
+    ..MYSQL
+};
+
+fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
+    let probed_pods = read_pods(pods, outputs);
+    let servers = || probed_pods.iter().filter_map(|probed| probed.server.as_ref().ok());
+    let mut topology = if servers().any(Server::is_galera) {
+        galera::topology(workload, &probed_pods)
+    } else if servers().any(Server::is_group_member) {
+        let mut topology = group::topology(workload, &probed_pods);
+        topology.objections.extend(unresponsive_peers(&topology.members, outputs));
+        topology
+    } else {
+        topology::topology(&probed_pods)
+    };
+    let product = |server: &Server| if server.is_mariadb() { MARIADB.title } else { MYSQL.title }.to_owned();
+    topology.title = topology.title.or_else(|| servers().next().map(product));
+    topology
+}
+
+/// Parses the answer of every pod.
+fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> Vec<ProbedPod<'a>> {
+    pods.iter().map(|pod| ProbedPod { pod, server: Server::read(outputs, pod) }).collect()
+}

@@ -1,0 +1,66 @@
+//! The commands that change MySQL or MariaDB, or whose output another command reads.
+
+use crate::engine::operation::Parameter::{self, Host, Number, OneOf, Word};
+use crate::engine::operation::{Definition, operations};
+use crate::engine::script::change_argv;
+use crate::plan::HELPER_INPUT;
+
+/// How long Group Replication waits for running transactions, in seconds.
+const GROUP_TIMEOUT_SECONDS: &str = "30";
+
+/// The system variables that a plan may set.
+const VARIABLE: Parameter = OneOf(&[
+    "rpl_semi_sync_source_enabled",
+    "rpl_semi_sync_master_enabled",
+    "rpl_semi_sync_replica_enabled",
+    "rpl_semi_sync_slave_enabled",
+]);
+
+const ON_OFF: Parameter = OneOf(&["ON", "OFF"]);
+
+operations! {
+    ACCOUNT = "mysql.account" () => |args| script(include_str!("promotion/account.sh"), args);
+    TEST_CONNECTION = "mysql.test-connection" (Host, Number) => |args| script(include_str!("promotion/test-connection.sh"), args);
+    FENCE = "mysql.fence" () => |args| script(include_str!("promotion/fence.sh"), args);
+    UNFENCE = "mysql.unfence" () => |args| script(include_str!("promotion/unfence.sh"), args);
+    EXECUTED_GTIDS = "mysql.executed-gtids" () => |args| script(include_str!("promotion/executed-gtids.sh"), args);
+    CATCH_UP = "mysql.catch-up" () => |args| script(include_str!("promotion/catch-up.sh"), args);
+    SET_VARIABLES = "mysql.set-variables" () [VARIABLE, ON_OFF] => |args| script(include_str!("promotion/set-variables.sh"), args);
+    DEMOTE = "mysql.demote" (Host, Number) [VARIABLE, ON_OFF] => |args| script(include_str!("promotion/demote.sh"), args);
+    RESET_REPLICA = "mysql.reset-replica" () [VARIABLE, ON_OFF] => |args| script(include_str!("promotion/reset-replica.sh"), args);
+    DISCONNECT_CLIENTS = "mysql.disconnect-clients" ()
+        => |args| script(concat!(include_str!("../disconnect.sh"), include_str!("promotion/disconnect-clients.sh")), args);
+    PROMOTE = "mysql.promote" () => |args| script(include_str!("promotion/promote.sh"), args);
+    CANCEL_PROMOTION = "mysql.cancel-promotion" () => |args| script(include_str!("promotion/cancel-promotion.sh"), args);
+    CHANGE_SOURCE = "mysql.change-source" (Host, Number) => |args| script(include_str!("promotion/change-source.sh"), args);
+    CREDENTIALS = "mysql.credentials" () => |args| script(include_str!("promotion/credentials.sh"), args);
+    SAVE_CREDENTIALS = "mysql.save-credentials" () => |args| script(include_str!("promotion/save-credentials.sh"), args);
+    READ_SAVED_CREDENTIALS = "mysql.read-saved-credentials" ()
+        => |args| script(include_str!("promotion/read-saved-credentials.sh"), args);
+    DELETE_SAVED_CREDENTIALS = "mysql.delete-saved-credentials" ()
+        => |args| script(include_str!("promotion/delete-saved-credentials.sh"), args);
+    DESCRIBE = "mysql.describe" () => |args| script(include_str!("promotion/describe.sh"), args);
+    SET_GROUP_PRIMARY = "mysql.set-group-primary" (Word)
+        => |args| script(include_str!("promotion/set-group-primary.sh"), &[args[0], GROUP_TIMEOUT_SECONDS]);
+    START_READ_ONLY = "mysql.start-read-only" () => |_| change_argv(include_str!("promotion/start-read-only.sh"), &[HELPER_INPUT]);
+    START_READ_ONLY_MARIADB = "mariadb.start-read-only" ()
+        => |_| change_argv(include_str!("promotion/start-read-only-mariadb.sh"), &[HELPER_INPUT]);
+}
+
+pub(super) const PIPES: &[(Definition, Definition)] = &[
+    (ACCOUNT, TEST_CONNECTION),
+    (CREDENTIALS, DEMOTE),
+    (CREDENTIALS, SAVE_CREDENTIALS),
+    (DESCRIBE, START_READ_ONLY_MARIADB),
+    (DESCRIBE, START_READ_ONLY),
+    (EXECUTED_GTIDS, CATCH_UP),
+    (FENCE, CATCH_UP),
+    (READ_SAVED_CREDENTIALS, DEMOTE),
+];
+
+pub(super) const CLEANUPS: &[Definition] = &[SET_VARIABLES];
+
+fn script(text: &str, args: &[&str]) -> Vec<String> {
+    let client = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("statements.sh"));
+    change_argv(&[client, text].concat(), args)
+}

@@ -1,0 +1,235 @@
+//! Whether a replica can become the primary, and the notes of a switchover.
+
+use super::{Switchover, semi_sync_settings};
+use crate::engine::{MemberServer, PromotionRequest};
+use crate::engines::mysql::channel::Channel;
+use crate::engines::mysql::findings::errant_transactions;
+use crate::engines::mysql::history::Gtids;
+use crate::engines::mysql::probed_pod::{ProbedPod, source};
+use crate::engines::mysql::server::Server;
+use crate::model::{Objection, Rule};
+use crate::phrase::few;
+
+/// Returns all objections against the candidate.
+pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
+    let mut objections = check_gtids(members(switchover));
+    objections.extend(check_replication(switchover));
+    objections.extend(
+        members(switchover)
+            .filter_map(|(member, server)| check_no_errant_transactions(member, server, &switchover.primary)),
+    );
+    objections.extend(check_promotable(switchover.request, &switchover.candidate, &switchover.siblings));
+    objections.extend(check_versions(&switchover.candidate, members(switchover)));
+    objections.extend(check_filters(switchover.from, &switchover.primary));
+    objections.extend(check_events(switchover));
+    objections.extend(switchover.primary.ignores_persisted_variables().then(|| {
+        let measured = format!("persisted_globals_load is off on {}", switchover.from.pod.name);
+        Rule::RoleKept
+            .permanent(measured)
+            .limit("the old primary must not restart writable")
+            .hint("start the server without --persisted-globals-load=OFF")
+    }));
+    objections.extend(semi_sync_settings::objections(switchover));
+    objections
+}
+
+/// Returns all members with their servers.
+fn members<'c>(switchover: &'c Switchover<'_>) -> impl Iterator<Item = (&'c MemberServer, &'c Server)> + Clone {
+    let two = [(switchover.from, &switchover.primary), (&switchover.request.candidate, &switchover.candidate)];
+    two.into_iter().chain(switchover.siblings.iter().map(|(member, server)| (*member, server)))
+}
+
+/// GTIDs are required everywhere: a position in the old primary's binary log is not valid in the binary log of another server.
+pub(super) fn check_gtids<'c>(members: impl Iterator<Item = (&'c MemberServer, &'c Server)> + Clone) -> Vec<Objection> {
+    let rule = "a replica can change its source only with GTIDs";
+    let without_gtids = members.clone().filter(|(_, server)| server.executed_gtids().is_none());
+    let by_position = members.filter(|(_, server)| server.channels.iter().any(|channel| !channel.by_gtid));
+    let without_gtids = without_gtids.map(|(member, _)| {
+        Rule::Settings.permanent(format!("GTIDs are not enabled on {}", member.pod.name)).limit(rule)
+    });
+    let by_position = by_position.map(|(member, _)| {
+        Rule::Settings
+            .permanent(format!("{} replicates by binary log position, not by GTID", member.pod.name))
+            .limit(rule)
+            .hint("set `SOURCE_AUTO_POSITION = 1` on MySQL, `MASTER_USE_GTID = slave_pos` on MariaDB")
+    });
+    without_gtids.chain(by_position).collect()
+}
+
+/// Returns the member that a channel replicates from, or the host if it is not a member.
+pub(super) fn source_of(probed_pods: &[ProbedPod<'_>], channel: &Channel) -> String {
+    source(probed_pods, channel).map_or_else(|| channel.host.clone(), |source| source.name().to_owned())
+}
+
+/// The primary must be the only source of every replica, and replication must be running.
+fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
+    let mut objections = Vec::new();
+    let replicas = || members(switchover).filter(|(member, _)| member.pod.name != switchover.from.pod.name);
+    for (member, server) in replicas() {
+        let name = &member.pod.name;
+        let from = |channel| source_of(&switchover.probed_pods, channel);
+        match server.channels.as_slice() {
+            [channel] if from(channel) != switchover.from.pod.name => {
+                let measured =
+                    format!("{name} replicates from {}, not from {}", from(channel), switchover.from.pod.name);
+                objections.push(
+                    Rule::Replicating
+                        .permanent(measured)
+                        .limit("all replicas must replicate from the primary before a switchover")
+                        .hint(switchover.from.repair_hint()),
+                );
+            }
+            [channel] if channel.delay_seconds > 0 => {
+                let measured = format!("{name} applies transactions with a delay of {}s", channel.delay_seconds);
+                objections
+                    .push(Rule::Replicating.permanent(measured).limit("replicas must not have a configured delay"));
+            }
+            [channel] if !channel.is_receiving() || !channel.is_applying() => {
+                let measured = format!("{name} does not replicate ({})", channel.state());
+                let rule = "every replica must receive and apply transactions";
+                objections.push(Rule::Replicating.transient(measured).limit(rule));
+            }
+            [_] => {}
+            channels => {
+                let measured = format!("{name} has {} sources", channels.len());
+                objections.push(
+                    Rule::Replicating
+                        .permanent(measured)
+                        .limit("the primary must be the only source of every replica")
+                        .hint(format!("{}; a member that has diverged needs `rebuild`", switchover.from.repair_hint())),
+                );
+            }
+        }
+        if server.is_writable {
+            let measured = format!("{name} is writable: read_only is off");
+            objections.push(
+                Rule::TwoPrimaries
+                    .permanent(measured)
+                    .limit("only the primary may be writable")
+                    .hint(format!("run `SET GLOBAL read_only = ON` on {name}")),
+            );
+        }
+    }
+    objections
+}
+
+/// Errant transactions would replicate to all other members, or stop their replication.
+pub(super) fn check_no_errant_transactions(
+    member: &MemberServer,
+    server: &Server,
+    primary: &Server,
+) -> Option<Objection> {
+    let gtids = errant_transactions(primary, server)?;
+    let measured = format!("{} has errant transactions that the primary does not have: {gtids}", member.pod.name);
+    let objection = Rule::History.permanent(measured).limit("all members must have the same transactions");
+    Some(
+        objection
+            .hint(
+                "re-clone this replica, unless they are older than the binary log of a primary that was cloned itself",
+            )
+            .under(Rule::Errant),
+    )
+}
+
+/// Equal GTIDs do not show that a filter has skipped transactions.
+pub(super) fn check_filters(member: &MemberServer, server: &Server) -> Option<Objection> {
+    let filters: Vec<&String> =
+        server.channels.iter().flat_map(|channel| &channel.filters).chain(&server.binlog_filters).collect();
+    (!filters.is_empty()).then(|| {
+        let measured = format!("{} filters replication: {}", member.pod.name, few(&filters));
+        Rule::Filters.permanent(measured)
+    })
+}
+
+/// Events are disabled on replicas, and stay so after a promotion.
+fn check_events(switchover: &Switchover<'_>) -> Option<Objection> {
+    let (from, to) = (&switchover.from.pod.name, &switchover.request.candidate.pod.name);
+    let measured = format!("{from} has scheduled events: {}", switchover.primary.events.as_ref()?);
+    let objection =
+        Rule::Events.permanent(measured).limit(format!("they would not run on {to}, and could still write to {from}"));
+    Some(objection.hint(format!("run `ALTER EVENT ... DISABLE` now, and `ALTER EVENT ... ENABLE` on {to} afterwards")))
+}
+
+/// The candidate needs a stable host name, and a binary log with everything that the other replicas are missing.
+pub(super) fn check_promotable(
+    request: &PromotionRequest<'_>,
+    candidate: &Server,
+    siblings: &[(&MemberServer, Server)],
+) -> Vec<Objection> {
+    let name = &request.candidate.pod.name;
+    let mut objections = Vec::from_iter(check_filters(&request.candidate, candidate));
+    if request.candidate.host.is_none() {
+        let measured = format!("{name} has no DNS name in the governing Service");
+        objections
+            .push(Rule::Clients.permanent(measured).limit("the other members need a stable DNS name to connect to it"));
+    }
+    let logs_updates = candidate.is_on("log_replica_updates") || candidate.is_on("log_slave_updates");
+    if !candidate.is_on("log_bin") || !logs_updates {
+        let measured = format!("{name} does not log received transactions (log_bin, log_replica_updates)");
+        objections
+            .push(Rule::Settings.permanent(measured).limit("the other members will replicate from its binary log"));
+    }
+    let purged = candidate.variable("gtid_purged").and_then(Gtids::parse_set);
+    for (member, server) in siblings {
+        let missing =
+            purged.as_ref().zip(server.executed_gtids()).and_then(|(purged, executed)| purged.difference(&executed));
+        if missing.is_some_and(|missing| !missing.is_empty()) {
+            let measured = format!("{name} has purged binary logs that {} still needs", member.pod.name);
+            objections.push(
+                Rule::Incomplete
+                    .permanent(measured)
+                    .limit("the candidate must have all transactions that other replicas are missing"),
+            );
+        }
+    }
+    objections
+}
+
+/// A replica may be newer than its source, but not older.
+pub(super) fn check_versions<'c>(
+    candidate: &Server,
+    members: impl Iterator<Item = (&'c MemberServer, &'c Server)> + Clone,
+) -> Vec<Objection> {
+    let Some(candidate_version) = candidate.release() else {
+        return vec![Rule::Settings.unknown("unknown candidate version").limit("unknown counts as unsafe")];
+    };
+    // Older versions do not know `CHANGE REPLICATION SOURCE TO`.
+    let is_unsupported =
+        |server: &Server| !server.is_mariadb() && server.release().is_some_and(|release| release[..] < [8, 0, 23][..]);
+    if let Some((member, server)) = members.clone().find(|(_, server)| is_unsupported(server)) {
+        let measured = format!("{} runs MySQL {}", member.pod.name, server.short_version());
+        return vec![Rule::Settings.permanent(measured).limit("a promotion needs MySQL 8.0.23 or later")];
+    }
+    let older = members.filter(|(_, server)| server.release().is_none_or(|version| version < candidate_version));
+    older
+        .map(|(member, server)| {
+            let measured = format!(
+                "{} runs {}, but the candidate runs {}",
+                member.pod.name,
+                server.short_version(),
+                candidate.short_version()
+            );
+            Rule::Settings.permanent(measured).limit("a replica must not be older than its source")
+        })
+        .collect()
+}
+
+/// Returns the notes of the plan.
+pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
+    let from = &switchover.from.pod.name;
+    let mut notes = Vec::new();
+    if switchover.primary.is_mariadb() {
+        let connected = switchover.primary.privileged_users.as_ref().map(|users| format!(" (connected now: {users})"));
+        notes.push(format!(
+            "read_only does not apply to privileged users{}, so new transactions on {from} are read-only during the switchover; \
+             afterwards these users must connect through a Service, or they write to a replica",
+            connected.unwrap_or_default()
+        ));
+        notes.push(
+            "MariaDB does not persist read_only: after a restart, the value in the configuration of the pod applies"
+                .to_owned(),
+        );
+    }
+    notes.extend(semi_sync_settings::note(switchover));
+    notes
+}

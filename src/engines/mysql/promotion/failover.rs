@@ -1,0 +1,355 @@
+//! Failover: a replica becomes the primary while the old primary does not respond. The candidate must have all transactions
+//! that any remaining member has.
+//! The phases of the plan:
+//!
+//! ```text
+//! before   without other replicas, save the replication credentials of the candidate
+//! (fence)  stop the failed primary's pod and keep it from starting
+//! promote  once no member is connected to the failed primary and the candidate has applied everything, make it writable
+//! after    make the other replicas replicate from it
+//! (rejoin) a helper pod configures the failed primary to start read-only; then its pod may start again, and it replicates
+//!          from the new primary unless it has unreplicated transactions
+//! ```
+
+use super::{eligibility, read_pods, semi_sync_settings, server_state, steps};
+use crate::engine::script::probe_argv;
+use crate::engine::{
+    DataLoss, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect, Rejoin,
+    answer,
+};
+use crate::engines::mysql::channel::Channel;
+use crate::engines::mysql::server::Server;
+use crate::model::{Known, Objection, Probe, Rule, is_at};
+use crate::phrase::count;
+use crate::plan::{Step, Timeout};
+
+/// The ID of the probe for unreplicated transactions.
+const DATA_LOSS_PROBE: &str = "mysql-remains";
+
+/// Timeout for starting a helper pod and writing one small file.
+const HELPER_POD_TIMEOUT: Timeout = Timeout::seconds(300);
+
+/// The remaining members.
+struct Failover<'a> {
+    request: &'a PromotionRequest<'a>,
+    failed_primary: &'a FailedPrimary,
+    candidate: Server,
+    siblings: Vec<(&'a MemberServer, Server)>,
+}
+
+/// Returns the objections and steps for promoting a replica without its primary.
+pub(super) fn promotion(
+    answers: &ProbeAnswers<'_>,
+    request: &PromotionRequest<'_>,
+    failed: &FailedPrimary,
+) -> Promotion {
+    let failover = match Failover::new(answers, request, failed) {
+        Ok(failover) => failover,
+        Err(objection) => return Promotion { objections: vec![objection], ..Promotion::default() },
+    };
+    if let Some(promotion) = failover.refuse_group_replication() {
+        return promotion;
+    }
+    Promotion::unless_refused(failover.objections(answers), || failover.promotion(answers))
+}
+
+/// Builds the probe for unreplicated transactions. It runs in the failed primary's container.
+pub(in crate::engines::mysql) fn measure_data_loss(
+    answers: &ProbeAnswers<'_>,
+    request: &PromotionRequest<'_>,
+) -> Option<Probe> {
+    let OldPrimary::Failed(FailedPrimary { server: Some(member), .. }) = &request.old_primary else { return None };
+    let candidate = server_state(answers, &request.candidate).ok()?;
+    let (file, _) = candidate.logs.last()?;
+    let (name, _) = file.rsplit_once('.')?;
+    let candidate_gtids = candidate.received_and_executed_gtids()?.to_string();
+    let script = if candidate.is_mariadb() {
+        include_str!("measure-data-loss-mariadb.sh")
+    } else {
+        include_str!("measure-data-loss.sh")
+    };
+    Some(Probe {
+        id: DATA_LOSS_PROBE,
+        container: member.container.clone(),
+        argv: probe_argv(script, &[name, &candidate_gtids]),
+    })
+}
+
+impl<'a> Failover<'a> {
+    fn new(
+        answers: &ProbeAnswers<'_>,
+        request: &'a PromotionRequest<'a>,
+        failed: &'a FailedPrimary,
+    ) -> Result<Self, Objection> {
+        let read = |member: &MemberServer| {
+            server_state(answers, member).map_err(|why| {
+                let measured = format!("{} does not respond: {why}", member.pod.name);
+                Rule::Unresponsive.unknown(measured).limit("all remaining members must respond")
+            })
+        };
+        let candidate = read(&request.candidate)?;
+        let siblings = request.siblings.iter().map(|member| Ok((member, read(member)?))).collect::<Result<_, _>>()?;
+        Ok(Self { request, failed_primary: failed, candidate, siblings })
+    }
+
+    fn candidate_name(&self) -> &str {
+        &self.request.candidate.pod.name
+    }
+
+    fn members(&self) -> impl Iterator<Item = (&MemberServer, &Server)> + Clone {
+        let siblings = self.siblings.iter().map(|(member, server)| (*member, server));
+        std::iter::once((&self.request.candidate, &self.candidate)).chain(siblings)
+    }
+
+    /// Refuses for Group Replication, which elects its primary itself.
+    fn refuse_group_replication(&self) -> Option<Promotion> {
+        self.candidate.is_group_member().then(|| {
+            Promotion::none(
+                "Group Replication elects a new primary by itself as long as a majority of members is online",
+                "without a majority, an administrator must decide which members remain",
+                Some(
+                    "`SET GLOBAL group_replication_force_members`, after you confirmed that the other members are down",
+                ),
+            )
+        })
+    }
+
+    fn objections(&self, answers: &ProbeAnswers<'_>) -> Vec<Objection> {
+        let mut objections = eligibility::check_gtids(self.members());
+        objections.extend(self.rejoin_objection());
+        objections.extend(self.check_replication(answers));
+        if objections.iter().all(|objection| objection.can_be_overridden() && objection.rule != Rule::Diverged) {
+            objections.extend(self.check_most_advanced());
+        }
+        objections.extend(eligibility::check_promotable(self.request, &self.candidate, &self.siblings));
+        objections.extend(eligibility::check_versions(&self.candidate, self.members()));
+        objections
+    }
+
+    /// Refuses if the failed primary cannot be configured to start read-only through a file on its volume. The candidate is
+    /// checked in its place, because both have the same pod template.
+    fn rejoin_objection(&self) -> Option<Objection> {
+        if self.candidate.can_persist_read_only() {
+            return None;
+        }
+        let (name, version) = (self.candidate_name(), self.candidate.short_version());
+        let measured = if self.candidate.is_mariadb() {
+            format!(
+                "{version} does not persist read_only, and does not seem to read option files in its data directory \
+                 (the home directory of its process on {name})"
+            )
+        } else if self.candidate.ignores_persisted_variables() {
+            format!("persisted_globals_load is off on {name}")
+        } else {
+            format!("{version} does not persist read_only across restarts")
+        };
+        let objection = Rule::RoleKept.permanent(measured).limit("the failed primary must not restart writable");
+        Some(objection.hint(
+            "fail over manually: make sure that the failed primary cannot start; on the most advanced replica, run \
+             `STOP SLAVE; RESET SLAVE ALL` and set read_only = OFF; on the others, run `CHANGE MASTER TO MASTER_HOST`",
+        ))
+    }
+
+    /// Every replica must replicate from the failed primary, or from one that does: an interrupted switchover leaves such a chain.
+    /// Replicas must apply transactions and be read-only.
+    fn check_replication(&self, answers: &ProbeAnswers<'_>) -> Vec<Objection> {
+        let probed_pods = read_pods(answers.pods, answers.outputs);
+        let (namespace, from) = (&self.request.workload.meta.namespace, self.failed_primary.pod.as_str());
+        // The failed primary may have no pod.
+        let is_direct = |channel: &Channel| {
+            eligibility::source_of(&probed_pods, channel) == from || is_at(namespace, from, None, &channel.host)
+        };
+        let direct = self.members().filter(|(_, server)| server.channels.iter().any(is_direct));
+        let mut objections = Vec::new();
+        for (member, server) in self.members() {
+            let name = &member.pod.name;
+            if server.is_writable {
+                objections.push(
+                    Rule::TwoPrimaries
+                        .permanent(format!("{name} is writable: read_only is off"))
+                        .limit("only the primary may be writable"),
+                );
+            }
+            if server.channels.is_empty() && name != self.candidate_name() {
+                objections.push(FailedPrimary::diverged_replica(name, "replicates from no server"));
+                continue;
+            }
+            let [channel] = server.channels.as_slice() else {
+                let measured = format!("{name} has {} sources", server.channels.len());
+                objections.push(
+                    Rule::Replicating.permanent(measured).limit("the primary must be the only source of every replica"),
+                );
+                continue;
+            };
+            let source = eligibility::source_of(&probed_pods, channel);
+            if !is_direct(channel) && !direct.clone().any(|(member, _)| member.pod.name == source) {
+                let measured = format!("{name} replicates from {source}, not from {}", self.failed_primary.pod);
+                objections.push(
+                    Rule::Replicating.permanent(measured).limit("all replicas must replicate from the failed primary"),
+                );
+            }
+            if channel.delay_seconds > 0 {
+                let measured = format!("{name} applies transactions with a delay of {}s", channel.delay_seconds);
+                objections
+                    .push(Rule::Replicating.permanent(measured).limit("replicas must not have a configured delay"));
+            }
+            if !channel.is_applying() {
+                let measured = format!("{name} does not apply transactions ({})", channel.state());
+                objections.push(
+                    Rule::Replicating
+                        .permanent(measured)
+                        .limit("received transactions must be applied before the promotion"),
+                );
+            }
+            if is_direct(channel) && channel.is_receiving() {
+                objections.push(self.failed_primary.still_connected(name, "replica_net_timeout"));
+            }
+        }
+        objections
+    }
+
+    /// The candidate must have, or have received, all transactions that any member has.
+    fn check_most_advanced(&self) -> Vec<Objection> {
+        let name = self.candidate_name();
+        let candidate_gtids = self.candidate.received_and_executed_gtids();
+        let others = self.siblings.iter().filter_map(|(member, server)| {
+            let other = &member.pod.name;
+            let Some(missing) = candidate_gtids
+                .as_ref()
+                .and_then(|candidate_gtids| server.received_and_executed_gtids()?.difference(candidate_gtids))
+            else {
+                let measured = format!("it is unknown whether {other} has transactions that {name} does not have");
+                return Some(Rule::NotRead.unknown(measured));
+            };
+            (!missing.is_empty()).then(|| {
+                Rule::Lag
+                    .permanent(format!("{other} has transactions that {name} does not have: {missing}"))
+                    .limit("the most advanced replica must be promoted")
+                    .hint(format!("use --to {other}"))
+            })
+        });
+        others.collect()
+    }
+
+    fn promotion(&self, answers: &ProbeAnswers<'_>) -> Promotion {
+        let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
+        let loss = self.data_loss(answers);
+        let unreplicated = loss.transactions.value().copied().filter(|number| *number > 0);
+        // The promotion deletes the candidate's replication credentials.
+        let read_credentials = self
+            .siblings
+            .first()
+            .map_or_else(|| steps::saved_credentials(to), |(member, _)| steps::credentials(member));
+        let replicate =
+            unreplicated.is_none().then(|| steps::rejoin(self.failed_primary, read_credentials, to, &self.candidate));
+        let saves_credentials = replicate.is_some() && self.siblings.is_empty();
+        let name = &to.pod.name;
+        let rejoin_note = match unreplicated {
+            Some(number) => format!(
+                "{from} restarts read-only and must be re-cloned: it has {} that {name} does not have",
+                transactions(number),
+            ),
+            None => format!(
+                "{from} restarts read-only, and replicates from {name} if {name} has all of its transactions; \
+                 otherwise it must be re-cloned: `kubectl stateful status` lists its unreplicated transactions"
+            ),
+        };
+        let credentials_note =
+            || format!("the replication credentials of {name} are saved in its data directory until {from} rejoins");
+        let semi_sync_note = semi_sync_settings::failover_note(name, &self.candidate, &self.siblings);
+        Promotion {
+            summary: describe_data_loss(from, name, &loss),
+            notes: [rejoin_note]
+                .into_iter()
+                .chain(semi_sync_note) .chain(self.candidate.is_mariadb().then(|| format!("read_only does not apply to privileged users: if they reach {from} again, {name} does not get their writes")))
+                .chain(self.candidate.events.iter().map(|events| {
+                    format!("enable the scheduled events on {name} afterwards, and disable them on {from}: {events}")
+                }))
+                .collect(),
+            interim_notes: Vec::from_iter(saves_credentials.then(credentials_note)),
+            before: saves_credentials.then(|| steps::save_credentials(to, from)).into_iter().collect(),
+            promote: vec![steps::promote_without_primary(to, &self.candidate, from)],
+            after: self.siblings.iter().map(|(member, _)| steps::replicate_from(member, to, &self.candidate)).collect(),
+            loss: Some(loss),
+            redirect: Redirect::AfterPromotion,
+            rejoin: Some(rejoin(
+                from,
+                to,
+                &self.candidate,
+                replicate.into_iter().chain(saves_credentials.then(|| steps::delete_saved_credentials(to))).collect(),
+            )),
+            ..Promotion::default()
+        }
+    }
+
+    /// Returns the unreplicated transactions of the failed primary, as far as they could be measured.
+    fn data_loss(&self, answers: &ProbeAnswers<'_>) -> DataLoss {
+        let pod = answers.pods.iter().find(|pod| pod.meta.name == self.failed_primary.pod.0);
+        let measured = match (&self.failed_primary.server, pod) {
+            (Some(_), Some(pod)) => {
+                answer::stdout_of(answers.outputs, pod, DATA_LOSS_PROBE).and_then(|text| self.count_missing(text))
+            }
+            (None, _) | (_, None) => Err(self.failed_primary.why_unmeasurable()),
+        };
+        let (bytes, transactions) = match measured {
+            Ok(0) => (Known::Value(0), Known::Value(0)),
+            Ok(number) => {
+                (Known::unknown(format!("{}, size not measured", transactions(number))), Known::Value(number))
+            }
+            Err(why) => (Known::unknown(why.clone()), Known::Unknown(why)),
+        };
+        DataLoss { bytes, transactions, estimate: None }
+    }
+
+    /// Counts the transactions in the output of `measure-data-loss.sh` that the candidate does not have.
+    fn count_missing(&self, text: &str) -> Result<u64, String> {
+        let line = |prefix: &str| {
+            let found = text.lines().find_map(|line| line.strip_prefix(prefix));
+            found.map(str::trim).ok_or_else(unexpected_output)
+        };
+        let (before, lost) = (line("before")?, line("lost")?);
+        let candidate_gtids =
+            self.candidate.received_and_executed_gtids().ok_or("the transactions of the candidate are unknown")?;
+        let before = self.candidate.parse_gtids(before).ok_or_else(unexpected_output)?;
+        if before.difference(&candidate_gtids).is_none_or(|missing| !missing.is_empty()) {
+            return Err(format!(
+                "{} is more than two binary log files behind the failed primary",
+                self.candidate_name()
+            ));
+        }
+        // The candidate may have received more since the probe.
+        candidate_gtids.count_missing(lost).ok_or_else(unexpected_output)
+    }
+}
+
+/// Plans the read-only restart of the failed primary `from` while `to` is the primary. The steps `after` make it replicate.
+pub(super) fn rejoin(from: &str, to: &MemberServer, server: &Server, after: Vec<Step>) -> Rejoin {
+    Rejoin {
+        description: format!("configure {from} to start read-only, in a helper pod"),
+        operation: steps::start_read_only(server),
+        input: steps::helper_input(to),
+        port: None,
+        timeout: HELPER_POD_TIMEOUT,
+        why: format!("{from} must not be writable while {} is the primary", to.pod.name),
+        rejoined_when: vec![steps::fenced(from)],
+        after,
+    }
+}
+
+fn unexpected_output() -> String {
+    "unexpected output".to_owned()
+}
+
+fn transactions(number: u64) -> String {
+    count(number, "committed transaction")
+}
+
+fn describe_data_loss(from: &str, to: &str, loss: &DataLoss) -> String {
+    match &loss.transactions {
+        Known::Value(0) => format!("failover from {from} without data loss: {to} has all of its transactions"),
+        Known::Value(number) => format!("failover discards data that exists only on {from}: {}", transactions(*number)),
+        Known::Unknown(why) => {
+            format!("failover discards all transactions that exist only on {from}; their number is unknown ({why})")
+        }
+    }
+}

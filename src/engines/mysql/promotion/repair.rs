@@ -1,0 +1,87 @@
+//! Repairs asynchronous replication, so that all members replicate from the given primary.
+
+use super::check::{check, has_all_transactions};
+use super::eligibility::{check_filters, check_gtids, check_no_errant_transactions, source_of};
+use super::{failover, read_pods, server_state, steps};
+use crate::engine::{FailedPrimary, MemberServer, ProbeAnswers, Promotion, Rejoin, RepairRequest};
+use crate::engines::mysql::server::Server;
+use crate::model::{Objection, Rule, Verdict};
+use crate::plan::Step;
+
+/// Returns the steps that are missing; `None` if a member does not respond, and for Group Replication.
+pub(in crate::engines::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &RepairRequest<'_>) -> Option<Promotion> {
+    let (to, name) = (&request.primary, request.primary.pod.name.as_str());
+    let (primary, replicas) =
+        request.read_all(|member| server_state(answers, member).ok().filter(|server| !server.is_group_member()))?;
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    let all = || replicas.iter().map(|(member, server)| (*member, server)).chain([(to, &primary)]);
+    let mut repair = Promotion::default();
+    if !primary.is_writable || !primary.channels.is_empty() {
+        for (member, server) in all() {
+            let sources = server.channels.iter().map(|channel| source_of(&probed_pods, channel));
+            repair
+                .objections
+                .extend(sources.filter_map(|source| request.check_upstream(answers, member, Some(&source))));
+        }
+        if let Verdict::Fails(Objection { measured: why, .. }) =
+            has_all_transactions(name, None, &primary, &probed_pods)
+        {
+            repair.objections.push(Rule::Lag.permanent(why).limit("the member with all transactions must be promoted"));
+        }
+        repair.objections.extend(check_filters(to, &primary));
+        let complete =
+            check("all-transactions", &[("pod", name)], format!("{name} has the transactions of all members"));
+        let requires =
+            request.replicas.iter().map(|member| steps::fenced(&member.pod.name)).chain([complete]).collect();
+        repair.promote.push(Step {
+            requires,
+            ..steps::make_writable(to, "switch over with `kubectl stateful promote`".to_owned())
+        });
+    } else if request.has_leftovers && primary.is_mariadb() {
+        repair.after.push(steps::unfence(to));
+    }
+    let with_credentials = replicas.iter().find(|(_, server)| server.channels.len() == 1);
+    for (member, server) in &replicas {
+        let replica = &member.pod.name;
+        let refuse = |measured: String| {
+            Rule::Replicating.permanent(measured).limit("every replica must be read-only, with one source")
+        };
+        match (server.channels.as_slice(), with_credentials) {
+            _ if server.is_writable => {
+                repair.objections.push(refuse(format!("{replica} is writable: read_only is off")));
+            }
+            ([channel], _)
+                if source_of(&probed_pods, channel) == name && channel.is_applying() && !request.has_leftovers => {}
+            ([_], _) => {
+                repair
+                    .objections
+                    .extend(check_no_errant_transactions(member, server, &primary).filter(|_| primary.is_writable));
+                repair.after.push(steps::replicate_from(member, to, &primary));
+            }
+            ([], _) if primary.is_writable && server.difference(&primary).is_some_and(|own| !own.is_empty()) => {
+                repair.notes.push(format!(
+                    "{replica} stays detached until its `rebuild`: it has transactions that {name} does not have"
+                ));
+            }
+            // An abandoned switchover may have left clients and the read-only default there.
+            ([], Some((other, _))) => {
+                repair.after.extend([steps::attach(member, other, to, &primary), steps::disconnect_clients(member)]);
+            }
+            (channels, _) => repair.objections.push(refuse(format!("{replica} has {} sources", channels.len()))),
+        }
+    }
+    repair.rejoin =
+        request.fenced.map(|fenced| rejoin(fenced, to, &primary, with_credentials.map(|(other, _)| *other)));
+    if !repair.promote.is_empty() || !repair.after.is_empty() || repair.rejoin.is_some() {
+        repair.objections.extend(check_gtids(all()));
+    }
+    Some(repair)
+}
+
+/// Lets a fenced member rejoin with the credentials of `replica`. Without one, the failover has saved them on the new primary.
+fn rejoin(fenced: &FailedPrimary, to: &MemberServer, primary: &Server, replica: Option<&MemberServer>) -> Rejoin {
+    let credentials = replica.map_or_else(|| steps::saved_credentials(to), steps::credentials);
+    let replicate = steps::rejoin(fenced, credentials, to, primary);
+    let after = [replicate].into_iter().chain(replica.is_none().then(|| steps::delete_saved_credentials(to)));
+    failover::rejoin(fenced.pod.as_str(), to, primary, after.collect())
+}

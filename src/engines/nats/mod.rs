@@ -1,0 +1,44 @@
+//! NATS with JetStream: streams have one or several replicas, and the meta group of all servers places them.
+//!
+//! One probe per pod (`probe.sh`), over the monitoring port. Only the meta leader lists the servers. Changes of the meta group are sent
+//! by a client in `client.sh`, because server images contain none, as a user of the system account from the server's configuration.
+//! The recordings in `tests/data/nats` are from NATS 2.9.10 and 2.10.27.
+
+mod removal;
+mod server;
+mod streams;
+mod topology;
+
+#[cfg(test)]
+mod tests;
+
+use crate::engine::fingerprint::Fingerprint;
+use crate::engine::{Engine, RemovalMethod, Resync};
+
+/// How a workload is recognised as NATS.
+const FINGERPRINT: Fingerprint = Fingerprint {
+    labels: &[("app.kubernetes.io/name", Some("nats"))],
+    images: &["nats"],
+    sidecars: &["box", "exporter", "reloader", "config", "surveyor", "operator", "metrics", "streaming", "account"],
+    ports: &[[4222, 8222], [4222, 6222]],
+    variables: &[],
+};
+
+/// The entry in `ENGINES`.
+pub(super) const ENGINE: Engine = Engine {
+    name: "nats",
+    title: "NATS",
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| vec![server::probe(container)],
+    read: topology::topology,
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    leader_transfer_hint: Some(
+        "each stream has its own leader: `nats stream cluster step-down` moves it; `nats server cluster \
+              step-down` moves the leader of the JetStream meta group",
+    ),
+    resync: Resync::Never("streams with a single replica would be lost"),
+    is_verified: true,
+    role_probes: &[server::ID],
+    operations: removal::OPERATIONS,
+    ..Engine::UNKNOWN
+};

@@ -1,0 +1,159 @@
+//! Output of one server: its state, the meta group, and its streams.
+
+use serde::Deserialize;
+
+use crate::engine::script::probe_argv;
+use crate::engine::sections::Sections;
+use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
+
+/// Queries the server.
+const SCRIPT: &str = concat!(include_str!("../sections.sh"), include_str!("client.sh"), include_str!("probe.sh"));
+
+/// ID of the probe.
+pub(super) const ID: &str = "nats";
+
+/// Creates the probe.
+pub(super) fn probe(container: &ContainerName) -> Probe {
+    Probe { id: ID, container: container.clone(), argv: probe_argv(SCRIPT, &[ID]) }
+}
+
+/// State of a server.
+#[derive(Deserialize)]
+pub(super) struct Server {
+    #[serde(rename = "server_name")]
+    pub(super) name: String,
+    pub(super) version: String,
+    pub(super) connections: u32,
+    jetstream: Option<JetStream>,
+}
+
+/// Empty when JetStream is off, or when the server was removed from the meta group.
+#[derive(Deserialize)]
+struct JetStream {
+    meta: Option<Group>,
+}
+
+/// A Raft group: the meta group, or the one of a stream. Its leader lists the other members.
+#[derive(Deserialize)]
+pub(super) struct Group {
+    /// Missing or empty without a majority.
+    leader: Option<String>,
+    /// Raft peer ID of the leader.
+    #[serde(default)]
+    pub(super) peer: String,
+    #[serde(default)]
+    pub(super) replicas: Vec<Replica>,
+}
+
+/// A member of a group as its leader sees it.
+#[derive(Deserialize)]
+pub(super) struct Replica {
+    pub(super) name: String,
+    /// Raft peer ID.
+    #[serde(default)]
+    pub(super) peer: String,
+    /// Whether it is up to date.
+    pub(super) current: bool,
+    #[serde(default)]
+    pub(super) offline: bool,
+    /// Nanoseconds since its last message.
+    #[serde(default)]
+    pub(super) active: u64,
+}
+
+impl Group {
+    pub(super) fn leader(&self) -> Option<&str> {
+        self.leader.as_deref().filter(|leader| !leader.is_empty())
+    }
+}
+
+/// The number of accounts that `/jsz` lists by default.
+const ACCOUNTS_PER_PAGE: usize = 1024;
+
+#[derive(Deserialize)]
+struct Streams {
+    /// Whether JetStream is off. A server turns it off by itself when its disk is full.
+    #[serde(default)]
+    disabled: bool,
+    /// The number of streams of all accounts, including those that are not listed.
+    #[serde(default, rename = "streams")]
+    total: usize,
+    #[serde(default)]
+    account_details: Vec<Account>,
+}
+
+#[derive(Deserialize)]
+struct Account {
+    #[serde(default)]
+    name: String,
+    #[serde(default)]
+    stream_detail: Vec<Stream>,
+}
+
+/// A stream with a replica on the server.
+#[derive(Deserialize)]
+pub(super) struct Stream {
+    /// Its account: accounts can have streams of the same name.
+    #[serde(default)]
+    pub(super) account: String,
+    pub(super) name: String,
+    pub(super) cluster: Option<Group>,
+    config: Settings,
+}
+
+#[derive(Deserialize)]
+struct Settings {
+    num_replicas: usize,
+}
+
+impl Stream {
+    /// Whether the stream has a leader. A standalone server is always the leader.
+    pub(super) fn has_leader(&self) -> bool {
+        self.cluster.as_ref().is_none_or(|group| group.leader().is_some())
+    }
+
+    /// Configured number of replicas.
+    pub(super) fn replica_count(&self) -> usize {
+        self.config.num_replicas
+    }
+}
+
+/// Output of one pod.
+pub(super) struct Answer {
+    pub(super) server: Server,
+    pub(super) streams: Result<Vec<Stream>, String>,
+    /// Whether login to the system account works.
+    pub(super) has_system_account: bool,
+}
+
+impl Answer {
+    pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
+        let sections = Sections::read(outputs, pod, ID)?;
+        let streams = sections.json::<Streams>("streams");
+        let of_account = |Account { name, stream_detail }| {
+            stream_detail.into_iter().map(move |stream| Stream { account: name.clone(), ..stream })
+        };
+        let all = |Streams { disabled, total, account_details }| {
+            if disabled && !pod.claims.is_empty() {
+                return Err("JetStream is disabled, and its volume may have streams".to_owned());
+            }
+            // With fewer accounts, the numbers differ only while a stream is created or deleted.
+            let may_be_cut_off = account_details.len() >= ACCOUNTS_PER_PAGE;
+            let listed: Vec<Stream> = account_details.into_iter().flat_map(of_account).collect();
+            if may_be_cut_off && listed.len() < total {
+                return Err(format!("the server lists only {} of {total} streams", listed.len()));
+            }
+            Ok(listed)
+        };
+        Ok(Self {
+            server: sections.json("server")?,
+            streams: streams.and_then(all),
+            has_system_account: sections.text("system").is_ok(),
+        })
+    }
+
+    /// The meta group; `None` without JetStream and for a standalone server.
+    pub(super) fn group(&self) -> Option<&Group> {
+        self.server.jetstream.as_ref()?.meta.as_ref()
+    }
+}

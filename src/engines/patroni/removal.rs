@@ -1,0 +1,46 @@
+//! Removal of a member: after its pod is deleted, Patroni drops it from the cluster once its `ttl` expires.
+
+use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::engines::postgres;
+use crate::model::{Code, Known, Objection, Rule, Topology, Verdict};
+use crate::plan::{Check, EngineCheck};
+
+/// Plans the removal of a member. Patroni drops the member's slot itself.
+pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
+    let topology = answers.topology;
+    let member = topology.member(&request.name);
+    let name = member.and_then(|member| member.name.as_deref()).unwrap_or(request.name.as_str());
+    let description = format!("Patroni no longer lists {name}");
+    let unlisted = Check::Engine(EngineCheck::new("unlisted", &[("member", name)], description));
+    let mut objections = member.map(|member| postgres::objections(answers, member)).unwrap_or_default();
+    objections.extend(check_not_paused(topology));
+    let rejoined_when = member.and_then(postgres::streaming_check).into_iter().collect();
+    let removed_when = Vec::from_iter((!request.remaining.is_empty()).then_some(unlisted));
+    Removal { objections, removed_when, rejoined_when, ..Removal::default() }
+}
+
+/// While paused, Patroni drops no slots and chooses no new synchronous standby.
+fn check_not_paused(topology: &Topology) -> Option<Objection> {
+    let paused = topology.findings.iter().any(|finding| finding.code == Code::FailoverPaused);
+    paused.then(|| {
+        Rule::Manager
+            .permanent("Patroni is paused")
+            .limit("Patroni must be active while a member is removed")
+            .hint("run `patronictl resume` first")
+    })
+}
+
+/// Judges whether the cluster's list no longer has the member; an unreadable list does not count.
+pub(super) fn judge(check: &EngineCheck, topology: &Topology) -> Verdict {
+    let name = check.param("member");
+    if check.code != "unlisted" {
+        return postgres::judge(check, topology);
+    }
+    match &topology.members_without_pod {
+        Known::Unknown(why) => Verdict::unknown(format!("the member list of Patroni is unknown ({why})")),
+        Known::Value(names) if names.iter().any(|one| one == name) => {
+            Verdict::not_yet(format!("Patroni still lists {name}: it drops a member when its ttl expires"))
+        }
+        Known::Value(_) => Verdict::Holds,
+    }
+}

@@ -1,0 +1,134 @@
+//! Addition and rebuild of a standby. An added one is cloned by its pod template, a rebuilt one by a helper pod.
+
+use super::operations::{CLONE, CONNINFO};
+use super::promotion::{create_slots, replicate_from, streams_from};
+use super::server::Server;
+use crate::engine::{
+    Addition, AdditionRequest, MemberServer, OldVolume, ProbeAnswers, Rebuild, RebuildRequest, Rejoin,
+};
+use crate::model::{Objection, PodName, Role, Rule, Uid};
+use crate::plan::{AppliedWhen, Check, ObjectRef, Step, Undo, When};
+
+/// Plans the addition of a standby.
+pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
+    let (name, topology) = (&request.name, answers.topology);
+    let Some((primary, address)) = primary_with_address(answers, request.servers) else {
+        let why = "the primary or its host name is unknown";
+        let objection = Rule::NoPrimary.unknown(why).limit("a standby must reach the primary");
+        return Addition::new(OldVolume::Unknown(why.to_owned())).refuse(objection);
+    };
+    let own_slot = slot_name(name);
+    let found = topology.slots.iter().find(|slot| slot.pod == primary.name() && slot.name == own_slot);
+    let mut addition = Addition::new(match found.map(|slot| slot.state.as_deref()) {
+        Some(Some("lost")) => OldVolume::Stale(format!("slot {own_slot} was invalidated: WAL is missing")),
+        Some(_) => OldVolume::CatchesUp,
+        None => OldVolume::Unknown(format!("{} has no slot {own_slot}, and may have removed WAL", primary.pod.name)),
+    });
+    if !request.reuses_volume {
+        addition.objections.extend(check_clones(request.launch_settings));
+        return addition;
+    }
+    let standbys: Vec<_> = topology.members.iter().filter(|one| one.role.value() == Some(&Role::Replica)).collect();
+    let uses_slot = standbys.is_empty() || standbys.iter().any(|one| one.slot == Some(slot_name(&one.pod)));
+    let slot = if uses_slot || found.is_some() { own_slot } else { String::new() };
+    if uses_slot && found.is_none() {
+        addition.before.extend(create_slots(primary, std::slice::from_ref(&slot)));
+    }
+    // The pod has no uid yet: its PVCs identify it.
+    let pod = ObjectRef { name: name.to_string(), uid: Uid::default() };
+    let standby = MemberServer { pod, container: primary.container.clone(), host: None };
+    let ordinals = request.workload.replicas.saturating_add(request.added_before).saturating_add(1);
+    // Its volume still has the primary of the time of its removal.
+    addition.after.push(Step {
+        // Without another standby as an example, it might stream without the new slot.
+        when: if standbys.is_empty() { When::Always } else { When::UnlessApplied },
+        requires: vec![Check::Ready { ordinals }, Check::Primary { pod: primary.name() }],
+        applied_when: AppliedWhen::Observed(streams_from(name.as_str(), &primary.pod.name)),
+        ..replicate_from(&standby, &primary.pod.name, &address, &slot)
+    });
+    addition
+}
+
+/// Plans the rebuild of a standby.
+pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
+    clone(answers, request).unwrap_or_else(|why| {
+        Rebuild::by_template(&format!(
+            "runs `initdb` unless its template clones the primary; a helper pod cannot, because {why}"
+        ))
+    })
+}
+
+/// Plans a base backup onto the new volume, or returns why none is possible.
+fn clone(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Result<Rebuild, &'static str> {
+    let (name, topology) = (request.name, answers.topology);
+    let (primary, (host, port)) =
+        primary_with_address(answers, request.servers).ok_or("the address of the primary is unknown")?;
+    let standbys = request.servers.iter().filter_map(|member| {
+        let pod = answers.pods.iter().find(|pod| pod.meta.uid == member.pod.uid)?;
+        Some((member, Server::read(answers.outputs, pod).ok().filter(|server| server.in_recovery)?))
+    });
+    let (example, server) = standbys
+        .max_by_key(|(member, server)| (server.wal_receiver.is_some(), member.name() == *name))
+        .ok_or("no standby reports its primary_conninfo")?;
+    let directory = server.settings.data_directory.unwrap_or_default();
+    let [template] = &request.workload.claim_templates[..] else { return Err("a member has several PVCs") };
+    let mut mounts = request.workload.template.containers.iter().flat_map(|container| &container.mounts);
+    mounts
+        .find(|(volume, path)| *volume == template.name && directory.starts_with(path))
+        .ok_or("its data directory is unknown")?;
+
+    let uses_slot = server.settings.primary_slot_name.is_some_and(|slot| !slot.is_empty());
+    let current = topology.member(name).and_then(|member| member.slot.clone());
+    let slot = current.or_else(|| uses_slot.then(|| slot_name(name))).unwrap_or_default();
+    let found = topology.slots.iter().find(|one| one.pod == primary.name() && one.name == slot);
+    let is_lost = found.is_some_and(|slot| slot.state.as_deref() == Some("lost"));
+    // The slot of a member that still streams advances beyond the start of the base backup.
+    let temporary = format!("{}_rebuild", slot_name(name));
+    let missing = Some(slot.clone()).filter(|slot| !slot.is_empty() && (found.is_none() || is_lost));
+    let drop_slot = |slot: &String| {
+        let undo = Undo::NotNeeded { why: "no standby can use the slot".to_owned() };
+        Some(Step { undo, ..create_slots(primary, std::slice::from_ref(slot))?.reversed()? })
+    };
+    let created = create_slots(primary, &missing.into_iter().chain([temporary.clone()]).collect::<Vec<_>>());
+    let clone = Rejoin {
+        description: format!("clone {} onto the new volume in a helper pod (pg_basebackup)", primary.pod.name),
+        operation: CLONE.with(&[&directory, &host, &port, &slot]),
+        input: example.process(CONNINFO.with(&[&host, &port, name.as_str()])),
+        port: port.parse().ok(),
+        timeout: Rebuild::TIMEOUT,
+        why: String::new(),
+        rejoined_when: vec![streams_from(name.as_str(), &primary.pod.name)],
+        after: Vec::from_iter(drop_slot(&temporary)),
+    };
+    let before = drop_slot(&slot).filter(|_| is_lost).into_iter().chain(created).collect();
+    Ok(Rebuild { before, clone: Some(clone), ..Rebuild::default() })
+}
+
+fn slot_name(pod: &PodName) -> String {
+    pod.as_str().replace('-', "_")
+}
+
+/// Returns the primary with its host and port.
+fn primary_with_address<'a>(
+    answers: &ProbeAnswers<'_>,
+    servers: &'a [MemberServer],
+) -> Option<(&'a MemberServer, (String, String))> {
+    let name = &answers.topology.primaries().next()?.pod;
+    let primary = servers.iter().find(|server| server.name() == *name)?;
+    let server = Server::read(answers.outputs, answers.pods.iter().find(|pod| pod.name() == *name)?).ok()?;
+    Some((primary, (primary.host.clone()?, server.settings.port?)))
+}
+
+/// Commands and variables with which a pod template clones the primary.
+const CLONE_SETTINGS: &[&str] = &["pg_basebackup", "REPMGR_PRIMARY_HOST=", "_REPLICATION_MODE=slave"];
+
+/// Refuses unless the template names a way to clone the primary. A script in an image or a mounted file may do anything.
+fn check_clones(launch_settings: &[String]) -> Option<Objection> {
+    let clones = launch_settings.iter().any(|one| CLONE_SETTINGS.iter().any(|word| one.contains(word)));
+    (!clones).then(|| {
+        let measured = "nothing shows that the pod template clones the primary";
+        let rule = "on an empty volume, the image runs `initdb` and starts a second primary";
+        Rule::SelfJoin.permanent(measured).limit(rule)
+            .hint("run `pg_basebackup` in an init container if the volume is empty; a script that does so already is not read, and needs the override")
+    })
+}

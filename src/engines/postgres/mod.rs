@@ -1,0 +1,94 @@
+//! PostgreSQL with plain streaming replication.
+//!
+//! One `psql` call per pod runs one statement over the local socket and returns one JSON document (`probe.sql`).
+//! `pg_is_in_recovery()` decides the role. `tests/data/postgres` was recorded from PostgreSQL 15.18 and 17.11.
+
+mod addition;
+mod findings;
+mod operations;
+mod probe;
+mod promotion;
+mod recognise;
+mod removal;
+mod server;
+mod sync;
+mod topology;
+
+#[cfg(test)]
+mod tests;
+
+use crate::engine::fingerprint::Recognition;
+use crate::engine::{
+    AdditionMethod, Engine, Evidence, FixedSettings, Joining, Operations, ProbeAnswers, Promoter, RemovalMethod,
+    Restart, Resync,
+};
+use crate::model::{ContainerName, Pod, PodName, ProbeOutput, Topology, Workload};
+pub(super) use probe::{ID as PROBE_ID, probe};
+pub(super) use promotion::{Failover, check_unlogged_tables, describe_data_loss, measure_data_loss};
+pub(super) use recognise::container;
+pub(super) use removal::{judge, objections, streaming_check};
+pub(super) use server::Server;
+pub(super) use topology::{ProbedPod, topology};
+
+/// The entry in `ENGINES`.
+pub(super) const ENGINE: Engine = Engine {
+    name: "postgres",
+    title: "PostgreSQL",
+    is_verified: true,
+    recognition: &Characteristics,
+    probes: |_, _, container| vec![probe(container)],
+    read,
+    removal: RemovalMethod::Steps(removal::removal, |check, answers| judge(check, answers.topology)),
+    resync: Resync::Verified(addition::rebuild),
+    promoter: Some(Promoter {
+        judge: promotion::judge,
+        measure_data_loss,
+        repair: promotion::repair,
+        saved_as_primary,
+        disconnect_clients: || Some(operations::DISCONNECT_CLIENTS.with(&[])),
+        ..Promoter::new(promotion::promotion, 5432)
+    }),
+    role_probes: &[PROBE_ID],
+    operations: Operations { pipes: operations::PIPES, cleanups: operations::CLEANUPS, ..operations::OPERATIONS },
+    fixed_settings: FixedSettings {
+        memory: "shared_buffers, work_mem, effective_cache_size",
+        cpu: "max_parallel_workers",
+    },
+    restart: Restart {
+        note: Some("an evicted member gets a fast shutdown, which ends its sessions"),
+        shutdown: Some(include_str!("fast-shutdown.sh")),
+        ..Restart::PLAIN
+    },
+    addition: AdditionMethod { joining: Joining::Steps(addition::addition), ..AdditionMethod::VERIFIED },
+    ..Engine::UNKNOWN
+};
+
+/// Recognises PostgreSQL.
+struct Characteristics;
+
+impl Recognition for Characteristics {
+    fn recognise(&self, workload: &Workload) -> Option<Evidence> {
+        recognise::recognise(workload)
+    }
+
+    fn container(&self, pod: &Pod) -> Option<ContainerName> {
+        container(pod)
+    }
+}
+
+fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
+    let probed_pods: Vec<_> =
+        pods.iter().map(|pod| ProbedPod { pod, alias: None, server: Server::read(outputs, pod) }).collect();
+    let mut topology = topology(&probed_pods);
+    topology.findings.extend(findings::missing_slots(workload, &probed_pods));
+    topology
+}
+
+/// Finds a standby whose files would end its recovery after a restart.
+fn saved_as_primary(answers: &ProbeAnswers<'_>, _: &Workload, pod: &PodName, _: &ContainerName) -> Option<String> {
+    let server = Server::read(answers.outputs, answers.pods.iter().find(|one| one.name() == *pod)?).ok()?;
+    if server.has_standby_signal == Some(false) {
+        return Some("its data directory has no standby.signal; create that file".to_owned());
+    }
+    server.has_recovery_target?.then(|| "its configuration has a recovery_target; remove that setting".to_owned())
+}

@@ -1,0 +1,96 @@
+//! The commands that change PostgreSQL, or whose output another command reads.
+
+use crate::engine::operation::Parameter::{Host, Number, OneOf, Optional, Path, Text, Word};
+use crate::engine::operation::{Definition, operations};
+use crate::engine::script::change_argv;
+use crate::plan::HELPER_INPUT;
+
+/// Seconds that the candidate waits for the end of the old primary's WAL.
+const WAL_END_TIMEOUT_SECONDS: u32 = 20;
+
+/// Size of a checkpoint record without padding: a header of 24 bytes, 2 bytes for the length, 88 bytes of data. Measured on
+/// PostgreSQL 15 and 17.
+const CHECKPOINT_BYTES: u32 = 24 + 2 + 88;
+
+/// Seconds that a promotion may take.
+const PROMOTE_TIMEOUT_SECONDS: u32 = 60;
+
+/// Finds the container's own server, and defines the encoding of connection strings.
+const SERVER: &str = concat!(include_str!("../env_or_file.sh"), include_str!("server.sh"), include_str!("hex.sh"));
+
+operations! {
+    CREATE_SLOTS = "postgres.create-slots" (Word) [Word] => |names| sql(&format!(
+        "SELECT pg_create_physical_replication_slot(required.name, true) FROM {} \
+         WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = required.name)",
+        required(names)
+    ));
+    DROP_SLOTS = "postgres.drop-slots" (Word) [Word] => |names| sql(&format!(
+        "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots JOIN {} \
+         ON slot_name = required.name WHERE NOT active",
+        required(names)
+    ));
+    SET_SYNC_STANDBYS = "postgres.set-sync-standbys" (Optional(&Text))
+        => |args| script(include_str!("promotion/set-sync-standbys.sh"), args);
+    RESTORE_SYNC_STANDBYS = "postgres.restore-sync-standbys" ()
+        => |args| script(include_str!("promotion/restore-sync-standbys.sh"), args);
+    SHOW_CONNINFO = "postgres.show-conninfo" () => |args| script(include_str!("promotion/show-conninfo.sh"), args);
+    CONFIGURE_STANDBY = "postgres.configure-standby" (Host, Number, Word, Optional(&Word), OneOf(&["fast", "safe"]))
+        => |args| script(include_str!("promotion/configure-standby.sh"), args);
+    RESTORE_PRIMARY = "postgres.restore-primary" () => |args| script(include_str!("promotion/restore-primary.sh"), args);
+    STOP = "postgres.stop" () [Text] => |args| script(include_str!("promotion/stop.sh"), &[&["now"], args].concat());
+    STOP_ON_REQUEST = "postgres.stop-on-request" () => |_| script(include_str!("promotion/stop.sh"), &["on-request"]);
+    TEST_RESTORE_COMMAND = "postgres.test-restore-command" () => |args| script(include_str!("promotion/test-restore-command.sh"), args);
+    DISCONNECT_CLIENTS = "postgres.disconnect-clients" ()
+        => |args| script(concat!(include_str!("../disconnect.sh"), include_str!("promotion/disconnect-clients.sh")), args);
+    PROMOTE = "postgres.promote" () => |_| promote_after("");
+    PROMOTE_AT_WAL_END = "postgres.promote-at-wal-end" () => |_| promote_after(
+        &include_str!("promotion/wait-for-wal-end.sql")
+            .replace("{seconds}", &WAL_END_TIMEOUT_SECONDS.to_string())
+            .replace("{record}", &CHECKPOINT_BYTES.to_string())
+    );
+    CANCEL_PROMOTION = "postgres.cancel-promotion" () => |args| script(include_str!("promotion/cancel-promotion.sh"), args);
+    CHANGE_PRIMARY = "postgres.change-primary" (Host, Number, Optional(&Word))
+        => |args| script(include_str!("promotion/change-primary.sh"), args);
+    WAIT_FOR_STANDBY = "postgres.wait-for-standby" () => |args| script(include_str!("promotion/wait-for-standby.sh"), args);
+    CLEAN_UP_STANDBY = "postgres.clean-up-standby" () [Word]
+        => |args| script(include_str!("promotion/clean-up-standby.sh"), args);
+    VERIFY_WRITE = "postgres.verify-write" (Host, Number) => |args| script(include_str!("promotion/verify-write.sh"), args);
+    CONNINFO = "postgres.conninfo" (Host, Number, Word) => |args| script(include_str!("promotion/conninfo.sh"), args);
+    REJOIN = "postgres.rejoin" (Path, Host, Number, Optional(&Word)) [Text, Number]
+        => |args| helper_script(concat!(include_str!("promotion/wal.sh"), include_str!("promotion/rejoin.sh")), args);
+    CLONE = "postgres.clone" (Path, Host, Number, Optional(&Word)) => |args| helper_script(include_str!("clone.sh"), args);
+}
+
+pub(super) const PIPES: &[(Definition, Definition)] =
+    &[(CONNINFO, CLONE), (CONNINFO, REJOIN), (SHOW_CONNINFO, CONFIGURE_STANDBY)];
+
+pub(super) const CLEANUPS: &[Definition] = &[DROP_SLOTS, RESTORE_SYNC_STANDBYS];
+
+/// A script that prepares the data directory of a standby in a helper pod.
+fn helper_script(text: &str, args: &[&str]) -> Vec<String> {
+    let parts =
+        [SERVER, include_str!("promotion/connect-helper.sh"), text, include_str!("promotion/finish-standby.sh")];
+    let (common, own) = args.split_at(4);
+    change_argv(&parts.concat(), &[common, &[HELPER_INPUT], own].concat())
+}
+
+fn script(text: &str, args: &[&str]) -> Vec<String> {
+    change_argv(&[SERVER, include_str!("settings.sh"), text].concat(), args)
+}
+
+fn sql(statements: &str) -> Vec<String> {
+    script(include_str!("run.sh"), &[statements])
+}
+
+/// A table of slot names.
+fn required(names: &[&str]) -> String {
+    format!("(VALUES ('{}')) AS required (name)", names.join("'), ('"))
+}
+
+/// Promotes a standby after the statements `wait`.
+fn promote_after(wait: &str) -> Vec<String> {
+    let promote = include_str!("promotion/promote.sql").replace("{seconds}", &PROMOTE_TIMEOUT_SECONDS.to_string());
+    let [wait, promote] =
+        [wait, &promote].map(|text| text.replace("{end conflicts}", include_str!("promotion/end-conflicts.sql")));
+    script(include_str!("promotion/promote.sh"), &[&wait, &promote])
+}

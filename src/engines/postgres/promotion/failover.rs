@@ -1,0 +1,359 @@
+//! Failover to the most advanced standby while the primary does not respond. The data loss is measured before the user
+//! confirms.
+//!
+//! ```text
+//! before   create replication slots on the candidate; clear synchronous_standby_names if commits would hang
+//! (fence)  delete the old primary's pod, and fence the old primary
+//! promote  promote the candidate once no standby streams from the old primary and none has more WAL
+//! after    the other standbys stream from the new primary
+//! (rejoin) a helper pod rewinds or re-clones the old primary's data; only then may its pod restart
+//! ```
+
+use serde::Deserialize;
+
+use super::{eligibility, names, server_state, steps};
+use crate::engine::script::probe_argv;
+use crate::engine::{DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, PromotionRequest, Rejoin, answer};
+use crate::engines::postgres::server::{Lsn, Server};
+use crate::model::{Known, Objection, Pod, PodName, Probe, Rule, Verdict};
+use crate::phrase::list;
+use crate::plan::{EngineCheck, Timeout};
+
+/// Identifies the output of the data loss measurement.
+const DATA_LOSS_PROBE: &str = "postgres-remains";
+
+/// Timeout for a re-clone of a whole server.
+const RECLONE_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
+
+/// A failover: the failed primary and the state of the remaining members.
+pub(in crate::engines) struct Failover<'a> {
+    request: &'a PromotionRequest<'a>,
+    failed_primary: &'a FailedPrimary,
+    candidate: Server,
+    siblings: Vec<(&'a MemberServer, Server)>,
+}
+
+/// Plans the failover to a standby.
+pub(super) fn promotion(
+    answers: &ProbeAnswers<'_>,
+    request: &PromotionRequest<'_>,
+    failed: &FailedPrimary,
+) -> Promotion {
+    let failover = match Failover::new(answers, request, failed) {
+        Ok(failover) => failover,
+        Err(objection) => return Promotion { objections: vec![objection], ..Promotion::default() },
+    };
+    Promotion::unless_refused(failover.objections(), || failover.promotion(answers))
+}
+
+/// Builds the probe that measures unreplicated WAL in the failed primary's container.
+pub(super) fn measure_data_loss(
+    answers: &ProbeAnswers<'_>,
+    candidate: &MemberServer,
+    member: &MemberServer,
+) -> Option<Probe> {
+    let candidate = server_state(answers, &candidate.pod.name).ok()?;
+    let (wal_end, timeline) = (candidate.wal_end()?.to_string(), candidate.timeline()?.to_string());
+    let argv =
+        probe_argv(concat!(include_str!("wal.sh"), include_str!("measure-data-loss.sh")), &[&wal_end, &timeline]);
+    Some(Probe { id: DATA_LOSS_PROBE, container: member.container.clone(), argv })
+}
+
+/// The output of `measure-data-loss.sh`.
+#[derive(Deserialize)]
+struct MeasuredLoss {
+    /// The end of the candidate's WAL at the time of the query.
+    from: Lsn,
+    /// The end of the failed primary's WAL.
+    end: Option<Lsn>,
+    /// Transactions committed in between.
+    commits: u64,
+    /// The last message of `pg_waldump`.
+    #[serde(rename = "said")]
+    waldump_message: String,
+}
+
+impl<'a> Failover<'a> {
+    /// Reads the state of the remaining members.
+    ///
+    /// # Errors
+    /// When a member did not respond.
+    pub(in crate::engines) fn new(
+        answers: &ProbeAnswers<'_>,
+        request: &'a PromotionRequest<'a>,
+        failed: &'a FailedPrimary,
+    ) -> Result<Self, Objection> {
+        let read = |member: &MemberServer| {
+            server_state(answers, &member.pod.name).map_err(|why| {
+                let measured = format!("{} does not respond: {why}", member.pod.name);
+                Rule::Unresponsive.unknown(measured).limit("all remaining members must respond")
+            })
+        };
+        let candidate = read(&request.candidate)?;
+        let siblings = request.siblings.iter().map(|member| Ok((member, read(member)?))).collect::<Result<_, _>>()?;
+        Ok(Self { request, failed_primary: failed, candidate, siblings })
+    }
+
+    fn candidate_name(&self) -> &str {
+        &self.request.candidate.pod.name
+    }
+
+    fn objections(&self) -> Vec<Objection> {
+        let mut objections = eligibility::check_no_repmgr(self.request.workload);
+        objections.extend(eligibility::check_replay_active(self.candidate_name(), &self.candidate));
+        objections.extend(eligibility::check_major_version(&self.candidate, self.siblings.len()));
+        objections.extend(self.check_most_advanced());
+        objections.extend(self.check_disconnected());
+        for (member, server) in &self.siblings {
+            objections.extend(self.check_can_replicate(&member.pod.name, server));
+        }
+        if self.request.candidate.host.is_none() {
+            let measured = format!("{} has no DNS name", self.candidate_name());
+            objections.push(Rule::Clients.permanent(measured).limit("standbys need a stable name to connect to"));
+        }
+        objections
+    }
+
+    /// No other standby may have more WAL: it could not follow the candidate.
+    pub(in crate::engines) fn check_most_advanced(&self) -> Vec<Objection> {
+        let name = self.candidate_name();
+        let (Some(lsn), Some(timeline)) = (self.candidate.wal_end(), self.candidate.timeline()) else {
+            let measured = format!("WAL position of {name} is unknown");
+            return vec![Rule::NotRead.unknown(measured)];
+        };
+        let others = self.siblings.iter().filter_map(|(member, server)| {
+            let other = &member.pod.name;
+            match (server.timeline(), server.wal_end()) {
+                (Some(other_timeline), Some(other_lsn)) if (other_timeline, other_lsn) <= (timeline, lsn) => None,
+                (Some(other_timeline), Some(other_lsn)) => Some(
+                    Rule::Lag.permanent(format!("{name} has WAL up to {lsn}, {other} up to {other_lsn} (timelines {timeline}, {other_timeline})")).limit("promote the standby with the most WAL: this minimizes data loss and lets the others replicate from it")
+                    .hint(format!("--to {other}")),
+                ),
+                (_, _) => Some(Rule::NotRead.unknown(format!("WAL position of {other} is unknown"))),
+            }
+        });
+        others.collect()
+    }
+
+    /// The old primary counts as stopped only once no standby streams from it.
+    pub(in crate::engines) fn check_disconnected(&self) -> Vec<Objection> {
+        let all = std::iter::once((self.candidate_name(), &self.candidate))
+            .chain(self.siblings.iter().map(|(member, server)| (member.pod.name.as_str(), server)));
+        let receiving = all.filter(|(_, server)| streams_from_non_candidate(server, self.candidate_name()));
+        receiving.map(|(name, _)| self.failed_primary.still_connected(name, "wal_receiver_timeout")).collect()
+    }
+
+    /// A standby needs the history of its primary, and does not start with a lower `max_connections` or similar setting.
+    fn check_can_replicate(&self, other: &str, server: &Server) -> Vec<Objection> {
+        let number =
+            |server: &Server, read: eligibility::Setting| read(server).and_then(|value| value.parse::<i64>().ok());
+        let too_low = eligibility::STANDBY_MINIMUM_SETTINGS.iter().filter_map(|(setting, read)| {
+            let (candidate_value, value) = (number(&self.candidate, *read)?, number(server, *read)?);
+            (value < candidate_value).then(|| {
+                Rule::Settings
+                    .permanent(format!(
+                        "{setting} is {value} on {other} and {candidate_value} on {}",
+                        self.candidate_name()
+                    ))
+                    .limit("a standby does not start with a lower value than its primary")
+                    .hint(format!("--to {other}"))
+            })
+        });
+        let ids = (&server.system_identifier, &self.candidate.system_identifier);
+        let same = matches!(ids, (Some(candidate_value), Some(other)) if candidate_value == other);
+        let differs = (!same).then(|| {
+            let measured = format!("system identifiers of {other} and {} do not match", self.candidate_name());
+            Rule::Clusters.permanent(measured).limit("all members must be copies of the same primary")
+        });
+        let has_diverged = server.timeline() < self.candidate.timeline() && server.wal_end() > self.candidate.wal_end();
+        let diverged = has_diverged.then(|| FailedPrimary::diverged_replica(other, "has WAL of an older timeline"));
+        too_low.chain(differs).chain(diverged).collect()
+    }
+
+    /// Whether the standbys use replication slots.
+    fn uses_slots(&self) -> bool {
+        let mut all = std::iter::once(&self.candidate).chain(self.siblings.iter().map(|(_, server)| server));
+        all.any(|server| server.settings.primary_slot_name.as_deref().is_some_and(|name| !name.is_empty()))
+    }
+
+    /// Returns the name of a member's slot on the candidate; empty if the standbys use no slots.
+    fn slot(&self, pod: &str) -> String {
+        if self.uses_slots() { pod.replace('-', "_") } else { String::new() }
+    }
+
+    /// Whether commits on the candidate would wait for missing standbys.
+    fn blocks_commits(&self) -> bool {
+        let setting = self.candidate.settings.synchronous_standby_names.as_deref().unwrap_or_default();
+        let named = names::parse_standby_names(setting);
+        if named.is_empty() {
+            return false;
+        }
+        let is_listed =
+            |pod: &str| named.iter().any(|name| name == "*" || name == pod || *name == pod.replace('-', "_"));
+        let matching = self.siblings.iter().filter(|(member, _)| is_listed(&member.pod.name)).count();
+        matching < crate::engines::postgres::sync::required_standbys(setting) as usize
+    }
+
+    fn promotion(&self, answers: &ProbeAnswers<'_>) -> Promotion {
+        let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
+        let port = self.candidate.settings.port.clone().unwrap_or_else(|| "5432".to_owned());
+        let address = (to.host.clone().unwrap_or_default(), port);
+        let absent: Vec<&str> =
+            [from].into_iter().chain(self.request.unreachable.iter().map(PodName::as_str)).collect();
+        let members = self.siblings.iter().map(|(member, _)| member.pod.name.as_str()).chain(absent.iter().copied());
+        let mut slots: Vec<String> = members.map(|pod| self.slot(pod)).filter(|slot| !slot.is_empty()).collect();
+        slots.retain(|name| !self.candidate.slots.iter().any(|slot| slot.slot_name == *name));
+        let loss = self.data_loss(answers);
+        let mut notes = vec!["unlogged tables are empty after a failover, as after a crash".to_owned()];
+        if self.blocks_commits() {
+            notes.push(format!(
+                "commits on {} would wait for missing standbys: the failover clears synchronous_standby_names; set it again \
+                 when all members have rejoined",
+                to.pod.name
+            ));
+        }
+        if self.candidate.settings.synchronous_standby_names.as_deref().is_none_or(str::is_empty) {
+            notes.push(format!(
+                "commits on {} wait for no standby: if those on {from} did, set synchronous_standby_names",
+                to.pod.name
+            ));
+        }
+        let retention_note = self.uses_slots().then(|| {
+            format!("{} retains WAL for {} in the meantime: watch the free disk space", to.pod.name, list(&absent))
+        });
+        let clear_sync_standbys = self.blocks_commits().then(|| steps::set_synchronous_standby_names(to, ""));
+        let mut rejoin = rejoin(from, to, &self.candidate, &address, &self.slot(from));
+        if let (Some(wal_end), Known::Value(commits), false) =
+            (self.candidate.wal_end(), &loss.transactions, self.request.accepts_any_loss)
+        {
+            rejoin.operation.arguments.extend([wal_end.to_string(), commits.to_string()]);
+        }
+        rejoin.rejoined_when.extend(self.request.unreachable.is_empty().then(|| steps::all_stream_from(&to.pod.name)));
+        Promotion {
+            summary: describe_data_loss(from, &to.pod.name, &loss),
+            notes,
+            interim_notes: Vec::from_iter(retention_note),
+            before: steps::create_slots(to, &slots).into_iter().chain(clear_sync_standbys).collect(),
+            promote: vec![steps::promote_without_primary(self.request, from)],
+            after: self
+                .siblings
+                .iter()
+                .map(|(member, _)| steps::replicate_from(member, &to.pod.name, &address, &self.slot(&member.pod.name)))
+                .collect(),
+            verify_write: steps::verify_write(self.request, &address.1),
+            loss: Some(loss),
+            rejoin: Some(rejoin),
+            ..Promotion::default()
+        }
+    }
+
+    /// Returns the unreplicated WAL and transactions, if measurable.
+    pub(in crate::engines) fn data_loss(&self, answers: &ProbeAnswers<'_>) -> DataLoss {
+        let age = self.candidate.replay_age_ms.and_then(|age| u64::try_from(age).ok());
+        let estimate =
+            age.map(|age| format!("the last transaction on {} is {} s old", self.candidate_name(), age / 1000));
+        let read = |text: &str| {
+            serde_json::from_str::<MeasuredLoss>(text).map_err(|error| answer::one_line(&error.to_string()))
+        };
+        let outputs: Vec<_> = answers.outputs.to_vec();
+        let pod = answers.pods.iter().find(|pod| pod.meta.name == self.failed_primary.pod.0);
+        let output = |pod: &&Pod| answer::stdout_of(&outputs, pod, DATA_LOSS_PROBE);
+        let measured = match (&self.failed_primary.server, pod.map(output)) {
+            (None, _) | (_, None) => Err(self.failed_primary.why_unmeasurable()),
+            (Some(_), Some(output)) => output.and_then(read),
+        };
+        let (bytes, transactions) = match measured {
+            Ok(MeasuredLoss { from, end: Some(end), commits, waldump_message: _ }) => {
+                // The candidate may have received more WAL since.
+                let wal_end = self.candidate.wal_end().unwrap_or(from).max(from);
+                (Known::Value(end.0.saturating_sub(wal_end.0)), Known::Value(commits))
+            }
+            Ok(MeasuredLoss { waldump_message, .. }) => {
+                let why = format!(
+                    "end of WAL on {} not found: {}",
+                    self.failed_primary.pod,
+                    answer::one_line(&waldump_message)
+                );
+                (Known::unknown(why.clone()), Known::unknown(why))
+            }
+            Err(why) => (Known::unknown(why.clone()), Known::unknown(why)),
+        };
+        DataLoss { bytes, transactions, estimate }
+    }
+}
+
+/// How the failed primary `from` becomes a standby of `to`, using `slot` unless it is empty.
+pub(super) fn rejoin(from: &str, to: &MemberServer, server: &Server, address: &(String, String), slot: &str) -> Rejoin {
+    Rejoin {
+        description: format!("rewind {from} to {} in a helper pod (pg_rewind), or re-clone it", to.pod.name),
+        operation: steps::rejoin(server.settings.data_directory.as_deref().unwrap_or_default(), address, slot),
+        input: to.process(steps::conninfo(address, from)),
+        port: address.1.parse().ok(),
+        timeout: RECLONE_TIMEOUT,
+        why: format!("data that exists only on {from} is discarded"),
+        rejoined_when: vec![steps::streams_from(from, &to.pod.name)],
+        after: Vec::new(),
+    }
+}
+
+/// Describes the data loss of a failover.
+pub(in crate::engines) fn describe_data_loss(from: &str, to: &str, loss: &DataLoss) -> String {
+    let estimate = loss.estimate.as_ref().map(|estimate| format!("; {estimate}")).unwrap_or_default();
+    match (&loss.bytes, &loss.transactions) {
+        (Known::Value(0), _) => format!("failover from {from} without data loss: {to} has all of its WAL"),
+        (Known::Value(bytes), Known::Value(transactions)) => {
+            let wal = crate::phrase::bytes(*bytes);
+            let discarded = match transactions {
+                1 => format!("1 committed transaction ({wal} of WAL) that exists"),
+                number => format!("{number} committed transactions ({wal} of WAL) that exist"),
+            };
+            format!("failover discards {discarded} only on {from}{estimate}")
+        }
+        (Known::Unknown(why), _) | (_, Known::Unknown(why)) => {
+            format!(
+                "failover discards any unreplicated transactions on {from}; the amount cannot be measured ({why}){estimate}"
+            )
+        }
+    }
+}
+
+/// Whether a standby streams from a server other than the candidate.
+fn streams_from_non_candidate(server: &Server, candidate: &str) -> bool {
+    server.wal_receiver.as_ref().is_some_and(|receiver| {
+        let host = receiver.sender_host.as_deref().unwrap_or_default();
+        receiver.status.as_deref() == Some("streaming") && host.split('.').next() != Some(candidate)
+    })
+}
+
+/// Right before the promotion: no standby streams from the old primary or has more WAL, and the candidate has replayed all received WAL.
+pub(super) fn ready_to_promote(check: &EngineCheck, candidate: &Server, answers: &ProbeAnswers<'_>) -> Verdict {
+    let (pod, from) = (check.param("pod"), check.param("from"));
+    if !candidate.in_recovery {
+        return Verdict::broken(format!("{pod} already accepts writes"));
+    }
+    let (Some(wal_end), Some(replayed)) = (candidate.wal_end(), candidate.replay_lsn) else {
+        return Verdict::unknown(format!("WAL position of {pod} is unknown"));
+    };
+    let others = answers.pods.iter().filter(|one| one.meta.name != pod && one.meta.name != from);
+    let others = others.map(|other| (other.meta.name.as_str(), server_state(answers, &other.meta.name)));
+    for (name, server) in others.chain([(pod, Ok(candidate.clone()))]) {
+        match server {
+            Err(why) => return Verdict::unknown(format!("{name} does not respond ({why})")),
+            Ok(server) if streams_from_non_candidate(&server, pod) => {
+                return Verdict::not_yet(format!("{name} still reports a connection to {from}"));
+            }
+            Ok(server) if server.wal_end().and(server.timeline()).is_none() => {
+                return Verdict::unknown(format!("WAL position of {name} is unknown"));
+            }
+            Ok(server) if (server.timeline(), server.wal_end()) > (candidate.timeline(), Some(wal_end)) => {
+                return Verdict::broken(format!("{name} has more WAL than {pod}: promote {name} instead"));
+            }
+            Ok(_) => {}
+        }
+    }
+    // The last record is incomplete if the primary failed while sending it. It is never replayed.
+    if replayed < wal_end && candidate.replay_idle != Some(true) {
+        return Verdict::not_yet(format!("{pod} has replayed WAL up to {replayed}, received up to {wal_end}"));
+    }
+    Verdict::Holds
+}

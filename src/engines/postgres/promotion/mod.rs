@@ -1,0 +1,169 @@
+//! A planned switchover, without data loss, rewind or re-clone.
+//!
+//! ```text
+//! before   create replication slots on the candidate; configure the primary to restart as a standby
+//! fence    safe path only: shut the primary down, and wait until it has restarted as a standby
+//! promote  promote the candidate once it has all of the primary's WAL; the fast path shuts the primary down here
+//! after    the old primary and the other standbys stream from the new one; obsolete slots are dropped
+//! ```
+
+mod check;
+mod eligibility;
+mod failover;
+mod names;
+mod repair;
+mod steps;
+mod unlogged;
+
+use self::names::SyncStandbys;
+pub(super) use self::steps::{create_slots, replicate_from, streams_from};
+use super::Server;
+use crate::engine::promotion::MemberAnswers;
+use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath};
+use crate::model::{Known, Objection, Pod, Probe, ProbeOutput};
+
+#[cfg(test)]
+mod tests;
+
+pub(super) use check::judge;
+pub(in crate::engines) use failover::{Failover, describe_data_loss};
+pub(super) use repair::repair;
+pub(in crate::engines) use unlogged::check_unlogged_tables;
+
+/// Major versions on which the fast path's detection of the end of WAL was tested.
+const FAST_PATH_MAJORS: std::ops::RangeInclusive<u32> = 15..=17;
+
+/// The members of a switchover, with the state of each server.
+struct Switchover<'a> {
+    request: &'a PromotionRequest<'a>,
+    from: &'a MemberServer,
+    primary: Server,
+    candidate: Server,
+    siblings: Vec<(&'a MemberServer, Server)>,
+    /// The candidate's `application_name` on the primary, unless empty or the default `walreceiver`.
+    application_name: Option<String>,
+}
+
+/// Plans the promotion of a standby.
+pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
+    if let OldPrimary::Failed(failed) = &request.old_primary {
+        return failover::promotion(answers, request, failed);
+    }
+    match Switchover::new(answers, request) {
+        Ok(switchover) => {
+            let mut promotion = switchover.promotion();
+            promotion.objections.extend(check_unlogged_tables(answers));
+            promotion
+        }
+        Err(objection) => Promotion { objections: vec![objection], ..Promotion::default() },
+    }
+}
+
+/// Builds the probe for data that exists only on the old primary.
+pub(in crate::engines) fn measure_data_loss(
+    answers: &ProbeAnswers<'_>,
+    request: &PromotionRequest<'_>,
+) -> Option<Probe> {
+    match &request.old_primary {
+        OldPrimary::Healthy(primary) => Some(unlogged::probe(primary)),
+        OldPrimary::Failed(failed) => failover::measure_data_loss(answers, &request.candidate, failed.server.as_ref()?),
+    }
+}
+
+/// Reads the state of a pod's server.
+fn server_state(answers: &ProbeAnswers<'_>, pod: &str) -> Result<Server, String> {
+    let pod: &Pod = answers.pods.iter().find(|one| one.meta.name == pod).ok_or("pod not found")?;
+    let outputs: Vec<&ProbeOutput> = answers.outputs.to_vec();
+    Server::read(&outputs, pod)
+}
+
+impl<'a> Switchover<'a> {
+    fn new(answers: &ProbeAnswers<'_>, request: &'a PromotionRequest<'a>) -> Result<Self, Objection> {
+        let MemberAnswers { from, primary, candidate, siblings } =
+            request.read_all(|member| server_state(answers, &member.pod.name))?;
+        let application_name = names::application_name(answers, &primary, &request.candidate.pod.name);
+        Ok(Self { request, from, primary, candidate, siblings, application_name })
+    }
+
+    /// Whether the candidate is promoted without waiting for the old primary to restart, and why.
+    fn choose_path(&self) -> (bool, String) {
+        let from = &self.from.pod.name;
+        let major = self.primary.major();
+        if !major.is_some_and(|major| FAST_PATH_MAJORS.contains(&major)) {
+            return (false, format!("{from} must restart first: this PostgreSQL version was only tested that way"));
+        }
+        match self.request.path {
+            SwitchoverPath::Safe => {
+                (false, format!("--wait-for-restart always: {from} must restart as a standby first"))
+            }
+            SwitchoverPath::Fast => (true, format!("--wait-for-restart never: not waiting for {from} to restart")),
+            SwitchoverPath::Auto if self.request.restart_is_safe => {
+                (true, format!("pods of this revision have restarted as standbys before: not waiting for {from}"))
+            }
+            SwitchoverPath::Auto if self.keeps_standby_signal() => {
+                (true, format!("the image's entrypoint keeps standby.signal: not waiting for {from} to restart"))
+            }
+            SwitchoverPath::Auto => {
+                (false, format!("{from} must restart as a standby first: not yet verified for this revision"))
+            }
+        }
+    }
+
+    /// Describes how long writes pause while the old primary restarts.
+    fn describe_write_pause(&self) -> String {
+        let until = format!("until {} has restarted", self.from.pod.name);
+        match &self.request.restart_backoff {
+            Known::Value(0) => format!("{until}, about 2 s"),
+            Known::Value(_) if self.request.replace_pod.is_some() => format!("{until} in a new pod, about 10 s"),
+            Known::Value(seconds) => {
+                format!("{until}, about {} s: it restarted recently, so its kubelet delays the restart", seconds + 2)
+            }
+            Known::Unknown(why) => format!("{until}, 2 s to 5 min: {why}"),
+        }
+    }
+
+    /// Whether the container starts with the official image's entrypoint, which keeps `standby.signal`.
+    fn keeps_standby_signal(&self) -> bool {
+        let containers = &self.request.workload.template.containers;
+        let container = containers.iter().find(|container| container.name == self.from.container);
+        container.is_some_and(|container| container.image_base() == "postgres" && container.uses_image_entrypoint)
+    }
+
+    fn promotion(&self) -> Promotion {
+        let (fast, why) = self.choose_path();
+        let SyncStandbys { required, siblings, old_primary, .. } = self.future_sync_standbys();
+        let (pause, steps_until_commits) = if !fast {
+            (self.describe_write_pause(), if required > old_primary { self.siblings.len() + 1 } else { 0 })
+        } else if required == 0 {
+            ("for about half a second".to_owned(), 0)
+        } else {
+            let reconnected = usize::from(self.request.replace_pod.is_some()) + self.siblings.len();
+            if required <= siblings {
+                ("until the synchronous standbys have reconnected, about 2 s".to_owned(), reconnected)
+            } else if self.request.replace_pod.is_some() {
+                (
+                    format!("for a synchronous standby until {} has a new pod, about 10 s", self.from.pod.name),
+                    reconnected + 1,
+                )
+            } else {
+                (format!("for a synchronous standby {}", self.describe_write_pause()), reconnected + 1)
+            }
+        };
+        Promotion {
+            // Build the steps even if a safety check fails: the user can override it.
+            objections: eligibility::objections(self),
+            summary: format!("no data loss; writes pause {pause} ({why})"),
+            notes: eligibility::notes(self),
+            interim_notes: eligibility::interim_notes(self, fast),
+            before: steps::before(self, fast),
+            fence: if fast { Vec::new() } else { steps::stop(self) },
+            promote: vec![if fast { steps::stop_and_promote(self) } else { steps::promote_after_fencing(self) }],
+            after: steps::after(self, fast),
+            steps_until_commits,
+            verify_write: steps::verify_write(self.request, &steps::candidate_address(self).1),
+            in_one_batch: true,
+            records_safe_restart: !self.request.restart_is_safe,
+            ..Promotion::default()
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! Repairs streaming replication, so that all members stream from the given primary.
+
+use super::check::{check, is_streaming_from};
+use super::eligibility::{check_no_repmgr, check_replay_active};
+use super::{failover, server_state, steps};
+use crate::engine::{MemberServer, ProbeAnswers, Promotion, RepairRequest};
+use crate::engines::postgres::server::Server;
+use crate::model::{Objection, Rule, Verdict};
+use crate::plan::EngineCheck;
+
+/// Returns the steps that are missing; `None` if a member does not respond.
+pub(in crate::engines::postgres) fn repair(
+    answers: &ProbeAnswers<'_>,
+    request: &RepairRequest<'_>,
+) -> Option<Promotion> {
+    let (to, name) = (&request.primary, request.primary.pod.name.as_str());
+    let (primary, standbys) = request.read_all(|member| server_state(answers, &member.pod.name).ok())?;
+    let is_detached = |(member, server): &&(&MemberServer, Server)| {
+        primary.in_recovery || !is_streaming_from(&member.pod.name, server, &primary, answers)
+    };
+    let detached: Vec<_> = standbys.iter().filter(is_detached).collect();
+    let mut repair = Promotion::default();
+    if detached.is_empty() && !primary.in_recovery && !request.has_leftovers && request.fenced.is_none() {
+        return Some(repair);
+    }
+    if primary.in_recovery {
+        let all = standbys.iter().map(|(member, server)| (*member, server)).chain([(to, &primary)]);
+        let upstreams =
+            all.filter_map(|(member, server)| request.check_upstream(answers, member, server.primary_host.as_deref()));
+        repair.objections.extend(upstreams.chain(check_replay_active(name, &primary)));
+        repair.objections.extend(check_no_repmgr(request.workload));
+        if let Verdict::Fails(Objection { measured: why, .. }) = compare_wal(name, &primary, answers) {
+            repair.objections.push(Rule::Lag.permanent(why).limit("the member with the most WAL must be promoted"));
+        }
+        let most_wal =
+            check("most-wal", &[("pod", name)], format!("all members are standbys, and none has more WAL than {name}"));
+        repair.promote.push(steps::promote_step(to, "another member", steps::promote(to), vec![most_wal]));
+    }
+    let slot = |server: &Server| server.settings.primary_slot_name.clone().unwrap_or_default();
+    let has_slot = |server: &Server, name: &str| server.slots.iter().any(|slot| slot.slot_name == name);
+    // Only slots named after members: the names become part of statements.
+    let member_slots: Vec<String> = answers.pods.iter().map(|pod| pod.meta.name.replace('-', "_")).collect();
+    let missing = detached.iter().map(|(_, server)| slot(server));
+    let mut missing: Vec<String> = missing.filter(|name| member_slots.contains(name)).collect();
+    let address = (to.host.clone()?, primary.settings.port.clone()?);
+    if let Some(fenced) = request.fenced {
+        let uses_slots =
+            standbys.iter().map(|(_, server)| server).chain([&primary]).any(|server| !slot(server).is_empty());
+        let slot = uses_slots.then(|| fenced.pod.as_str().replace('-', "_"));
+        repair.rejoin =
+            Some(failover::rejoin(fenced.pod.as_str(), to, &primary, &address, slot.as_deref().unwrap_or_default()));
+        missing.extend(slot);
+    }
+    missing.retain(|name| !has_slot(&primary, name));
+    repair.after.push(steps::keep_as_primary(to));
+    repair.after.extend(steps::create_slots(to, &missing));
+    repair
+        .after
+        .extend(detached.iter().map(|(member, server)| steps::replicate_from(member, name, &address, &slot(server))));
+    for (member, server) in &standbys {
+        let obsolete: Vec<String> = member_slots.iter().filter(|name| has_slot(server, name)).cloned().collect();
+        repair.after.push(steps::clean_up_standby(member, &obsolete, steps::streams_from(&member.pod.name, name)));
+    }
+    Some(repair)
+}
+
+/// Holds if all members are standbys of the same database, and none has more WAL than the candidate.
+pub(super) fn has_most_wal(check: &EngineCheck, candidate: &Server, answers: &ProbeAnswers<'_>) -> Verdict {
+    compare_wal(check.param("pod"), candidate, answers)
+}
+
+fn compare_wal(name: &str, candidate: &Server, answers: &ProbeAnswers<'_>) -> Verdict {
+    let history = |server: &Server| (server.system_identifier.clone(), server.timeline());
+    let compare = |other: &str| match server_state(answers, other) {
+        Err(why) => Verdict::unknown(format!("{other} does not respond ({why})")),
+        Ok(server) if !server.in_recovery => Verdict::broken(format!("{other} is the primary")),
+        Ok(server) if server.wal_end().is_none() || server.replay_idle != Some(true) => {
+            Verdict::not_yet(format!("{other} has not replayed all of its WAL"))
+        }
+        Ok(server) if history(&server) != history(candidate) => {
+            Verdict::broken(format!("{other} and {name} have different timelines or system identifiers"))
+        }
+        Ok(server) if server.replay_lsn > candidate.replay_lsn => {
+            Verdict::broken(format!("{other} has more WAL than {name}: promote {other} instead"))
+        }
+        Ok(_) => Verdict::Holds,
+    };
+    answers.pods.iter().map(|pod| compare(&pod.meta.name)).fold(Verdict::Holds, Verdict::and)
+}

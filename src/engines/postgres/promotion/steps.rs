@@ -1,0 +1,313 @@
+//! The steps of a switchover.
+
+use super::Switchover;
+use super::check::{check, slot_names, slots};
+use crate::engine::{MemberServer, PromotionRequest};
+use crate::engines::postgres::operations;
+use crate::plan::{AppliedWhen, Check, Effect, Operation, Step, Timeout, Undo, When};
+
+/// Timeout of a command that changes a setting.
+const SETTING_TIMEOUT: Timeout = Timeout::seconds(60);
+
+/// Timeout of the old primary's restart: after several restarts, the kubelet's back-off delays it by minutes.
+const REJOIN_TIMEOUT: Timeout = Timeout::seconds(600);
+
+/// Timeout of the shutdown and of the promotion.
+const STOP_TIMEOUT: Timeout = Timeout::seconds(120);
+
+/// Timeout until a standby streams from a new primary: it retries every 5 s.
+const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(120);
+
+fn step(effect: Effect, applied_when: AppliedWhen, ensures: Vec<Check>, undo: Undo, timeout: Timeout) -> Step {
+    Step { when: When::Always, requires: Vec::new(), effect, applied_when, ensures, undo, timeout }
+}
+
+/// The steps while the old primary still accepts writes.
+pub(super) fn before(switchover: &Switchover<'_>, fast: bool) -> Vec<Step> {
+    test_restore_command(switchover)
+        .into_iter()
+        .chain(create_missing_slots(switchover))
+        .chain(configure_sync_standbys(switchover))
+        .chain([configure_as_standby(switchover, fast)])
+        .collect()
+}
+
+/// The promotion runs the candidate's `restore_command` while writes pause.
+fn test_restore_command(switchover: &Switchover<'_>) -> Option<Step> {
+    let to = &switchover.request.candidate;
+    let description = format!("check that restore_command of {} ends within 2 s", to.pod.name);
+    let effect = to.command(description, operations::TEST_RESTORE_COMMAND.with(&[]));
+    let undo = Undo::NotNeeded { why: "it only asks for a file that does not exist".to_owned() };
+    (switchover.candidate.has_restore_command == Some(true))
+        .then(|| step(effect, AppliedWhen::Idempotent, Vec::new(), undo, SETTING_TIMEOUT))
+}
+
+/// Creates the slots that the future standbys need on the candidate.
+fn create_missing_slots(switchover: &Switchover<'_>) -> Option<Step> {
+    create_slots(&switchover.request.candidate, &switchover.missing_slots())
+}
+
+/// Creates slots on a standby; they retain WAL from then on.
+pub(in crate::engines::postgres) fn create_slots(to: &MemberServer, names: &[String]) -> Option<Step> {
+    if names.is_empty() {
+        return None;
+    }
+    let arguments: Vec<&str> = names.iter().map(String::as_str).collect();
+    let (exist, slots_dropped) =
+        (slots("slots-exist", &to.pod.name, names), slots("slots-dropped", &to.pod.name, names));
+    let describe = |verb: &str| format!("{verb} replication {} on {}", slot_names(names), to.pod.name);
+    Some(step(
+        to.command(describe("create"), operations::CREATE_SLOTS.with(&arguments)),
+        AppliedWhen::Observed(exist.clone()),
+        vec![exist],
+        Undo::by(
+            to.command(describe("drop"), operations::DROP_SLOTS.with(&arguments)),
+            AppliedWhen::Observed(slots_dropped.clone()),
+            vec![slots_dropped],
+        ),
+        SETTING_TIMEOUT,
+    ))
+}
+
+/// Prepares `synchronous_standby_names` of the candidate for the new roles.
+fn configure_sync_standbys(switchover: &Switchover<'_>) -> Option<Step> {
+    Some(set_synchronous_standby_names(&switchover.request.candidate, &switchover.new_synchronous_standby_names()?))
+}
+
+/// Sets `synchronous_standby_names` on a standby; it takes effect with its promotion.
+pub(super) fn set_synchronous_standby_names(to: &MemberServer, setting: &str) -> Step {
+    let description = format!("set synchronous_standby_names = '{setting}' on {}", to.pod.name);
+    let undo_description = format!("restore synchronous_standby_names on {}", to.pod.name);
+    step(
+        to.command(description, operations::SET_SYNC_STANDBYS.with(&[setting])),
+        AppliedWhen::Idempotent,
+        Vec::new(),
+        Undo::by(
+            to.command(undo_description, operations::RESTORE_SYNC_STANDBYS.with(&[])),
+            AppliedWhen::Idempotent,
+            Vec::new(),
+        ),
+        SETTING_TIMEOUT,
+    )
+}
+
+/// Configures the primary to restart as a standby of the candidate.
+fn configure_as_standby(switchover: &Switchover<'_>, fast: bool) -> Step {
+    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let show = operations::SHOW_CONNINFO.with(&[]);
+    let (host, port) = candidate_address(switchover);
+    let (name, slot) = (switchover.old_primary_application_name(), switchover.old_primary_slot().unwrap_or_default());
+    let path = if fast { "fast" } else { "safe" };
+    let configure = operations::CONFIGURE_STANDBY.with(&[&host, &port, &name, &slot, path]);
+    let effect = Effect::Pipe {
+        from: to.process(show),
+        into: from.process(configure),
+        description: format!("configure {} to restart as a standby of {}", from.pod.name, to.pod.name),
+    };
+    let description = format!("configure {} as the primary, and restart it if it is a standby", from.pod.name);
+    let primary = check("primary", &[("pod", &from.pod.name)], format!("{} is the primary", from.pod.name));
+    let undo =
+        Undo::by(from.poll(description, operations::RESTORE_PRIMARY.with(&[])), AppliedWhen::Idempotent, vec![primary]);
+    step(effect, AppliedWhen::Idempotent, Vec::new(), undo, REJOIN_TIMEOUT)
+}
+
+/// Returns the candidate's host and port for its future standbys.
+pub(super) fn candidate_address(switchover: &Switchover<'_>) -> (String, String) {
+    let port = switchover.candidate.settings.port.clone().unwrap_or_else(|| "5432".to_owned());
+    (switchover.host().unwrap_or_default(), port)
+}
+
+/// Shuts the primary down, and waits until it has restarted as a standby.
+pub(super) fn stop(switchover: &Switchover<'_>) -> Vec<Step> {
+    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let started = switchover.primary.started.unwrap_or_default().to_string();
+    let params = [("pod", from.pod.name.as_str()), ("candidate", to.pod.name.as_str()), ("started", started.as_str())];
+    let description = format!("{} is a standby and {} has all of its WAL", from.pod.name, to.pod.name);
+    let why = format!("the undo of the previous step restarts {} as the primary", from.pod.name);
+    let stop = step(
+        from.command(
+            format!("shut down PostgreSQL on {}: its standbys receive all WAL first", from.pod.name),
+            operations::STOP.with(switchover.application_name.as_deref().as_slice()),
+        ),
+        AppliedWhen::Idempotent,
+        vec![check("restarted-as-standby", &params, description)],
+        Undo::NotNeeded { why },
+        REJOIN_TIMEOUT,
+    );
+    // Writes are paused, and without a back-off the container restarts faster than a new pod.
+    match switchover.request.replace_pod.clone().filter(|_| switchover.request.restart_backoff.value() != Some(&0)) {
+        Some(replace) => vec![
+            Step { ensures: Vec::new(), ..stop.clone() },
+            Step { ensures: stop.ensures, timeout: stop.timeout, ..replace },
+        ],
+        None => vec![stop],
+    }
+}
+
+/// Promotes the candidate, which has all WAL already.
+pub(super) fn promote_after_fencing(switchover: &Switchover<'_>) -> Step {
+    let to = &switchover.request.candidate;
+    promote_step(to, &switchover.from.pod.name, promote(to), Vec::new())
+}
+
+pub(super) fn promote(to: &MemberServer) -> Effect {
+    to.command(format!("promote {}", to.pod.name), operations::PROMOTE.with(&[]))
+}
+
+/// Promotes the candidate without a primary, once it has replayed all WAL that it received.
+pub(super) fn promote_without_primary(request: &PromotionRequest<'_>, from: &str) -> Step {
+    let to = &request.candidate;
+    let description = format!(
+        "{} has replayed all received WAL, no standby streams from {from}, no standby has more WAL",
+        to.pod.name
+    );
+    let received = check("ready-to-promote", &[("pod", &to.pod.name), ("from", from)], description);
+    promote_step(to, from, promote(to), vec![received])
+}
+
+/// Shuts the primary down, and promotes the candidate as soon as it has the end of the primary's WAL.
+pub(super) fn stop_and_promote(switchover: &Switchover<'_>) -> Step {
+    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let effect = Effect::Coordinate {
+        waiter: to.process(operations::PROMOTE_AT_WAL_END.with(&[])),
+        trigger: from.process(operations::STOP_ON_REQUEST.with(&[])),
+        description: format!(
+            "shut down PostgreSQL on {}, and promote {} once it has all WAL",
+            from.pod.name, to.pod.name
+        ),
+    };
+    let params = [("pod", from.pod.name.as_str()), ("candidate", to.pod.name.as_str())];
+    let description = format!("{} is the primary and {} streams from it", from.pod.name, to.pod.name);
+    promote_step(to, &from.pod.name, effect, vec![check("ready-to-stop", &params, description)])
+}
+
+pub(super) fn promote_step(to: &MemberServer, from: &str, effect: Effect, requires: Vec<Check>) -> Step {
+    let is_primary = check("primary", &[("pod", &to.pod.name)], format!("{} is the primary", to.pod.name));
+    let is_standby = check("in-recovery", &[("pod", &to.pod.name)], format!("{} is a standby", to.pod.name));
+    let description = format!("keep {} as a standby (restart it if necessary)", to.pod.name);
+    let reversal = crate::plan::Reversal {
+        effect: to.poll(description, operations::CANCEL_PROMOTION.with(&[])),
+        applied_when: AppliedWhen::Idempotent,
+        ensures: vec![is_standby],
+    };
+    let why = format!("promote {from} to switch back");
+    Step {
+        when: When::Always,
+        requires,
+        effect,
+        applied_when: AppliedWhen::Observed(is_primary),
+        // The command itself ends only after the promotion.
+        ensures: Vec::new(),
+        undo: Undo::PointOfNoReturn { by: Box::new(reversal), why },
+        timeout: STOP_TIMEOUT,
+    }
+}
+
+/// The steps after the promotion: all others stream from the new primary, and obsolete slots are dropped.
+pub(super) fn after(switchover: &Switchover<'_>, fast: bool) -> Vec<Step> {
+    let address = candidate_address(switchover);
+    let to = &switchover.request.candidate.pod.name;
+    let siblings = switchover.siblings.iter();
+    // On the fast path, clients were redirected before the shutdown.
+    let disconnect = || Some(switchover.from.disconnect_clients(operations::DISCONNECT_CLIENTS.with(&[])));
+    let mut steps = Vec::from_iter(if fast { switchover.request.replace_pod.clone() } else { disconnect() });
+    steps.extend(
+        siblings.map(|(member, server)| replicate_from(member, to, &address, server.slot().unwrap_or_default())),
+    );
+    steps.push(wait_for_rejoin(switchover));
+    steps.push(clean_up_standby(switchover.from, &switchover.obsolete_slots(), all_stream_from(to)));
+    steps
+}
+
+/// Makes a standby stream from another primary, using `slot` unless it is empty.
+pub(in crate::engines::postgres) fn replicate_from(
+    member: &MemberServer,
+    to: &str,
+    (host, port): &(String, String),
+    slot: &str,
+) -> Step {
+    step(
+        member.command(
+            format!("make {} replicate from {to}", member.pod.name),
+            operations::CHANGE_PRIMARY.with(&[host, port, slot]),
+        ),
+        AppliedWhen::Idempotent,
+        vec![streams_from(&member.pod.name, to)],
+        Undo::NotNeeded { why: "a standby must replicate from the current primary".to_owned() },
+        REPLICATION_TIMEOUT,
+    )
+}
+
+pub(in crate::engines::postgres) fn streams_from(pod: &str, primary: &str) -> Check {
+    check("streams-from", &[("pod", pod), ("primary", primary)], format!("{pod} streams from {primary}"))
+}
+
+/// Waits for the old primary to restart as a standby; if it accepts writes, it is stopped.
+fn wait_for_rejoin(switchover: &Switchover<'_>) -> Step {
+    let (from, to) = (switchover.from, &switchover.request.candidate.pod.name);
+    step(
+        from.poll(
+            format!("wait for {} to restart as a standby of {to}", from.pod.name),
+            operations::WAIT_FOR_STANDBY.with(&[]),
+        ),
+        AppliedWhen::Idempotent,
+        vec![streams_from(&from.pod.name, to)],
+        Undo::NotNeeded { why: "waiting changes nothing".to_owned() },
+        REJOIN_TIMEOUT,
+    )
+}
+
+/// Holds when there is one primary and all other members stream from it.
+pub(super) fn all_stream_from(primary: &str) -> Check {
+    let description = format!("{primary} is the only primary and all other members stream from it");
+    check("all-streaming", &[("primary", primary)], description)
+}
+
+/// Removes the configuration with which a primary would restart as a standby.
+pub(super) fn keep_as_primary(primary: &MemberServer) -> Step {
+    let description = format!("configure {} to restart as the primary", primary.pod.name);
+    let effect = primary.command(description, operations::RESTORE_PRIMARY.with(&[]));
+    step(
+        effect,
+        AppliedWhen::Idempotent,
+        Vec::new(),
+        Undo::NotNeeded { why: "it is the primary".to_owned() },
+        SETTING_TIMEOUT,
+    )
+}
+
+/// Removes the temporary settings and the slots `names` from a standby, and waits for `done`.
+pub(super) fn clean_up_standby(from: &MemberServer, names: &[String], done: Check) -> Step {
+    let operation = operations::CLEAN_UP_STANDBY.with(&names.iter().map(String::as_str).collect::<Vec<_>>());
+    let dropped = if names.is_empty() { String::new() } else { format!(" and {}", slot_names(names)) };
+    let slots_dropped = (!names.is_empty()).then(|| slots("slots-dropped", &from.pod.name, names));
+    step(
+        from.command(format!("remove the temporary read-only setting{dropped} from {}", from.pod.name), operation),
+        AppliedWhen::Idempotent,
+        slots_dropped.into_iter().chain([done]).collect(),
+        Undo::NotNeeded { why: "the switchover is complete".to_owned() },
+        REPLICATION_TIMEOUT,
+    )
+}
+
+/// Tests a write through the Service that clients use.
+pub(super) fn verify_write(request: &PromotionRequest<'_>, port: &str) -> Option<Step> {
+    let (to, host) = (&request.candidate, request.verify_host.as_ref()?);
+    Some(step(
+        to.poll(format!("test a write through {host}"), operations::VERIFY_WRITE.with(&[host, port])),
+        AppliedWhen::Idempotent,
+        Vec::new(),
+        Undo::NotNeeded { why: "the test write leaves no data".to_owned() },
+        SETTING_TIMEOUT,
+    ))
+}
+
+/// Builds the command of the helper pod that rewinds or re-clones a failed primary.
+pub(super) fn rejoin(directory: &str, (host, port): &(String, String), slot: &str) -> Operation {
+    operations::REJOIN.with(&[directory, host, port, slot])
+}
+
+/// Builds the command that prints the `primary_conninfo` for the standby `name`.
+pub(super) fn conninfo((host, port): &(String, String), name: &str) -> Operation {
+    operations::CONNINFO.with(&[host, port, name])
+}

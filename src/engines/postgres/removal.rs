@@ -1,0 +1,159 @@
+//! Removal of a standby: no other standby may stream from it, and its replication slots are dropped afterwards.
+
+use super::operations::{CREATE_SLOTS, DROP_SLOTS};
+use crate::engine::removal::check_no_followers;
+use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::model::{Known, Member, Objection, PodName, Role, Rule, Topology, Verdict};
+use crate::phrase::bytes;
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Step, Timeout, Undo, When};
+
+/// Timeout until the slot of a removed standby is inactive: `wal_sender_timeout` is 60 s by default.
+const SLOT_TIMEOUT: Timeout = Timeout::seconds(90);
+
+/// Plans the removal of a standby.
+pub(in crate::engines) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
+    let topology = answers.topology;
+    let member = topology.member(&request.name);
+    Removal {
+        objections: member
+            .into_iter()
+            .flat_map(|member| objections(answers, member))
+            .chain(check_repmgr(request))
+            .chain(member.and_then(|member| check_external_slot(topology, member)))
+            .collect(),
+        rejoined_when: member.and_then(streaming_check).into_iter().collect(),
+        after: member_slots(topology, request)
+            .into_iter()
+            .filter_map(|(upstream, name)| drop_slot(&upstream, &name, request))
+            .collect(),
+        ..Removal::default()
+    }
+}
+
+/// After an undo, a member that streamed before must stream again: its pod is ready earlier than that.
+pub(in crate::engines) fn streaming_check(member: &Member) -> Option<Check> {
+    let is_receiving = member.receiving == Some(Known::Value(true));
+    let pod = member.pod.as_str();
+    is_receiving.then(|| Check::Engine(EngineCheck::new("streams", &[("pod", pod)], format!("{pod} receives WAL"))))
+}
+
+/// Lists the slots that retain WAL for the member, each with the server that has it: the primary, and standbys that it
+/// streams from or once did.
+fn member_slots(topology: &Topology, request: &RemovalRequest<'_>) -> Vec<(PodName, String)> {
+    let slot_name = topology.member(&request.name).and_then(|member| member.slot.clone());
+    let of_primary = topology.primaries().next().zip(slot_name).map(|(primary, name)| (primary.pod.clone(), name));
+    let is_standby = |pod: &PodName| {
+        topology.member(pod).is_some_and(|member| member.role == Known::Value(Role::Replica) && *pod != request.name)
+    };
+    let of_standbys =
+        topology.slots.iter().filter(|slot| slot.reader.as_ref() == Some(&request.name) && is_standby(&slot.pod));
+    of_primary.into_iter().chain(of_standbys.map(|slot| (slot.pod.clone(), slot.name.clone()))).collect()
+}
+
+/// The reasons against the removal of a standby.
+pub(in crate::engines) fn objections(answers: &ProbeAnswers<'_>, member: &Member) -> Vec<Objection> {
+    let hint = "make them replicate from the primary first (`primary_conninfo`)";
+    check_no_followers(answers, &member.pod, hint)
+        .into_iter()
+        .chain(check_not_ahead(answers.topology, member))
+        .collect()
+}
+
+fn check_not_ahead(topology: &Topology, member: &Member) -> Option<Objection> {
+    let (primary, ahead) = super::findings::wal_ahead(topology, member)?;
+    let measured = format!("{} has {} of WAL that {primary} does not have", member.pod, bytes(ahead));
+    let rule = "a member that may have unreplicated transactions cannot be removed";
+    let objection = Rule::History.permanent(measured).limit(rule);
+    Some(objection.hint("save the data that you need from it first").under(Rule::Diverged))
+}
+
+fn check_external_slot(topology: &Topology, member: &Member) -> Option<Objection> {
+    let upstream =
+        topology.upstream.as_ref().filter(|upstream| member.source.as_ref().is_none_or(|own| own == *upstream))?;
+    let measured = format!("{} streams from {upstream}, where its replication slot cannot be dropped", member.pod);
+    let objection = Rule::Upstream.permanent(measured).limit("an unused slot retains WAL until the disk is full");
+    Some(objection.hint("use `kubectl scale`, then drop any slot on that server"))
+}
+
+/// repmgr elects a primary with a majority of the registered nodes, and this program does not unregister one.
+fn check_repmgr(request: &RemovalRequest<'_>) -> Option<Objection> {
+    let mut variables = request.workload.template.containers.iter().flat_map(|container| &container.env_names);
+    (!request.remaining.is_empty() && variables.any(|name| name.starts_with("REPMGR_"))).then(|| {
+        let rule = "a failover needs a majority of the registered nodes";
+        Rule::Tolerance
+            .permanent("repmgr would still count the removed node")
+            .limit(rule)
+            .hint("run `repmgr standby unregister --node-id ID` on the primary right after the removal")
+    })
+}
+
+/// Drops the slot of a removed standby: otherwise it retains WAL until the disk is full.
+fn drop_slot(upstream: &PodName, name: &str, request: &RemovalRequest<'_>) -> Option<Step> {
+    let (pod, container) = request.exec_target(upstream)?;
+    let params = [("slot", name), ("pod", upstream.as_str())];
+    let inactive =
+        Check::Engine(EngineCheck::new("slot-inactive", &params, format!("slot {name} is inactive on {upstream}")));
+    let dropped =
+        Check::Engine(EngineCheck::new("slot-dropped", &params, format!("slot {name} is dropped on {upstream}")));
+    let exists = Check::Engine(EngineCheck::new("slot-exists", &params, format!("slot {name} exists on {upstream}")));
+    let command = |description: String, operation| Effect::Command {
+        pod: pod.clone(),
+        container: container.clone(),
+        description,
+        operation,
+    };
+    let drop = command(format!("drop replication slot {name} on {upstream}"), DROP_SLOTS.with(&[name]));
+    let create = command(format!("recreate replication slot {name} on {upstream}"), CREATE_SLOTS.with(&[name]));
+    Some(Step {
+        when: When::Always,
+        requires: vec![inactive],
+        effect: drop,
+        applied_when: AppliedWhen::Observed(dropped.clone()),
+        ensures: vec![dropped],
+        undo: Undo::by(create, AppliedWhen::Observed(exists.clone()), vec![exists]),
+        timeout: SLOT_TIMEOUT,
+    })
+}
+
+/// Judges the checks of a removal.
+pub(in crate::engines) fn judge(check: &EngineCheck, topology: &Topology) -> Verdict {
+    match check.code.as_str() {
+        "streams" => judge_streaming(check.param("pod"), topology),
+        "slot-inactive" | "slot-dropped" | "slot-exists" => judge_slot(check, topology),
+        other => Verdict::broken(format!("PostgreSQL has no check named {other}")),
+    }
+}
+
+fn judge_streaming(pod: &str, topology: &Topology) -> Verdict {
+    let Some(member) = topology.members.iter().find(|member| member.pod.as_str() == pod) else {
+        return Verdict::unknown(format!("pod {pod} not found"));
+    };
+    match (&member.role, &member.receiving) {
+        (Known::Value(Role::Primary), _) => Verdict::broken(format!("{pod} is now a primary")),
+        (_, Some(Known::Value(true))) => Verdict::Holds,
+        (_, Some(Known::Value(false))) => Verdict::not_yet(format!("{pod} does not receive WAL yet")),
+        (Known::Unknown(why), _) | (_, Some(Known::Unknown(why))) => {
+            Verdict::unknown(format!("it is unknown whether {pod} receives WAL ({why})"))
+        }
+        (Known::Value(_), None) => Verdict::unknown(format!("it is unknown whether {pod} receives WAL")),
+    }
+}
+
+fn judge_slot(check: &EngineCheck, topology: &Topology) -> Verdict {
+    let (name, pod) = (check.param("slot"), check.param("pod"));
+    let Some(upstream) = topology.members.iter().find(|member| member.pod.as_str() == pod) else {
+        return Verdict::unknown(format!("pod {pod} not found"));
+    };
+    if let Some(why) = upstream.role.why() {
+        return Verdict::unknown(format!("replication slots of {pod} are unknown ({why})"));
+    }
+    let slot = topology.slots.iter().find(|slot| slot.name == name && slot.pod == upstream.pod);
+    match (check.code.as_str(), slot) {
+        ("slot-inactive", Some(slot)) if slot.active => {
+            Verdict::not_yet(format!("slot {name} is still active on {pod}"))
+        }
+        ("slot-dropped", Some(_)) => Verdict::not_yet(format!("slot {name} still exists on {pod}")),
+        ("slot-exists", None) => Verdict::not_yet(format!("slot {name} does not exist on {pod}")),
+        _ => Verdict::Holds,
+    }
+}

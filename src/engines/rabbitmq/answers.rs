@@ -1,0 +1,202 @@
+//! Probes of a node and their output: cluster status and queues.
+
+use std::collections::BTreeMap;
+
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
+
+use crate::engine::answer::one_line;
+use crate::engine::script::probe_argv;
+use crate::engine::sections::Sections;
+use crate::engine::voting_group::is_majority;
+use crate::model::{Answer, ContainerName, Needs, Part, PartCopy, Pod, PodName, Probe, ProbeOutput};
+
+/// ID of the probe for the cluster status.
+pub(super) const STATUS: &str = "rabbitmq";
+
+/// ID of the probe for the queues.
+const QUEUES: &str = "rabbitmq-queues";
+
+const SCRIPT: &str = concat!(include_str!("../sections.sh"), include_str!("client.sh"), include_str!("probe.sh"));
+
+/// Creates the probes.
+pub(super) fn probes(container: &ContainerName) -> Vec<Probe> {
+    [STATUS, QUEUES].map(|id| Probe { id, container: container.clone(), argv: probe_argv(SCRIPT, &[id]) }).into()
+}
+
+/// The cluster as one node reports it.
+#[derive(Deserialize)]
+pub(super) struct ClusterView {
+    disk_nodes: Vec<String>,
+    #[serde(default)]
+    ram_nodes: Vec<String>,
+    running_nodes: Vec<String>,
+    pub(super) partitions: BTreeMap<String, serde_json::Value>,
+    pub(super) alarms: Vec<serde_json::Value>,
+    #[serde(default)]
+    maintenance_status: BTreeMap<String, String>,
+    #[serde(default)]
+    versions: BTreeMap<String, Versions>,
+}
+
+#[derive(Deserialize)]
+struct Versions {
+    rabbitmq_version: String,
+}
+
+impl ClusterView {
+    pub(super) fn nodes(&self) -> impl Iterator<Item = &String> {
+        self.disk_nodes.iter().chain(&self.ram_nodes)
+    }
+
+    pub(super) fn is_running(&self, node: &str) -> bool {
+        self.running_nodes.iter().any(|one| one == node)
+    }
+
+    /// Whether a node is in maintenance mode. Old versions print the status with colour codes.
+    pub(super) fn in_maintenance(&self, node: &str) -> bool {
+        self.maintenance_status.get(node).is_some_and(|status| status.contains("marked for maintenance"))
+    }
+
+    pub(super) fn version(&self, node: &str) -> Option<String> {
+        self.versions.get(node).map(|versions| one_line(&versions.rabbitmq_version))
+    }
+
+    /// Finds the node of a pod, which may not exist any more, by the host part of the node name.
+    pub(super) fn node_of(&self, pod: &Pod) -> Option<&String> {
+        self.nodes().find(|node| pod.is_host(host(node)))
+    }
+}
+
+fn host(node: &str) -> &str {
+    node.split_once('@').map_or(node, |(_, host)| host)
+}
+
+/// A queue or a stream.
+#[derive(Deserialize)]
+pub(super) struct Queue {
+    /// Kind of the virtual host (`vhost`), its name, kind of the resource, name of the queue.
+    name: (String, String, String, String),
+    #[serde(rename = "type")]
+    kind: String,
+    /// Whether the queue survives a restart of its node.
+    pub(super) durable: bool,
+    /// Node of a classic queue.
+    home: String,
+    #[serde(deserialize_with = "nodes")]
+    members: Option<Vec<String>>,
+    #[serde(deserialize_with = "nodes")]
+    online: Option<Vec<String>>,
+}
+
+/// Parses a list of nodes; for queue types without this property, RabbitMQ returns an empty string.
+fn nodes<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Vec<String>>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged)]
+    enum NodeList {
+        Nodes(Vec<String>),
+        Text(String),
+    }
+    match NodeList::deserialize(from)? {
+        NodeList::Nodes(nodes) => Ok(Some(nodes)),
+        NodeList::Text(text) if text.is_empty() => Ok(None),
+        NodeList::Text(text) => Err(D::Error::custom(format!("not a list of nodes: {text}"))),
+    }
+}
+
+/// The replicas of a quorum queue or a stream.
+pub(super) struct Replicas<'a> {
+    /// Nodes with a replica.
+    pub(super) members: &'a [String],
+    /// Nodes whose replica is online.
+    pub(super) online: &'a [String],
+}
+
+impl Queue {
+    /// Formats `vhost/name`, without the default virtual host.
+    pub(super) fn display_name(&self) -> String {
+        let (_, vhost, _, name) = &self.name;
+        if vhost == "/" { one_line(name) } else { one_line(&format!("{vhost}/{name}")) }
+    }
+
+    /// Virtual host and name.
+    pub(super) fn vhost_and_name(&self) -> (&str, &str) {
+        (&self.name.1, &self.name.3)
+    }
+
+    pub(super) fn is_stream(&self) -> bool {
+        self.kind == "stream"
+    }
+
+    /// Replicas of the queue; `None` for a classic queue, which exists on one node only.
+    pub(super) fn replicas(&self) -> Option<Replicas<'_>> {
+        Some(Replicas { members: self.members.as_ref()?, online: self.online.as_ref()? })
+    }
+
+    /// Nodes with a replica of the queue.
+    pub(super) fn nodes(&self) -> &[String] {
+        self.replicas().map_or(std::slice::from_ref(&self.home), |replicas| replicas.members)
+    }
+
+    /// Whether the queue accepts messages: a majority of its replicas is online, or its only node runs.
+    pub(super) fn accepts_writes(&self, cluster: &ClusterView) -> bool {
+        self.replicas().map_or_else(
+            || cluster.is_running(&self.home),
+            |replicas| is_majority(replicas.online.len(), replicas.members.len()),
+        )
+    }
+
+    /// The queue with its replicas; `None` for a classic queue that is not durable.
+    pub(super) fn part(&self, pod_of: impl Fn(&str) -> Option<PodName>) -> Option<Part> {
+        let (needs, online) = match self.replicas() {
+            Some(replicas) => (Needs::Quorum, replicas.online),
+            None => (self.durable.then_some(Needs::Copy)?, self.nodes()),
+        };
+        let copies = self.nodes().iter().map(|node| PartCopy::new(pod_of(node), online.contains(node)));
+        Some(Part::data("queue", self.display_name(), needs, copies))
+    }
+}
+
+/// A pod and the output of its node.
+pub(super) struct ProbedPod<'a> {
+    pub(super) pod: &'a Pod,
+    /// Name of the node, and the cluster as it reports it.
+    pub(super) cluster: Result<(String, ClusterView), String>,
+    pub(super) queues: Result<Vec<Queue>, String>,
+    /// Whether the pod is ready, but its probe did not end: the node may serve clients.
+    pub(super) is_unreachable: bool,
+}
+
+impl<'a> ProbedPod<'a> {
+    pub(super) fn all(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> Vec<Self> {
+        let probed = |pod: &&'a Pod| {
+            let has_failed = |output: &&ProbeOutput| {
+                output.pod == pod.name() && output.id == STATUS && matches!(output.answer, Answer::Failed(_))
+            };
+            let is_unreachable = pod.is_ready() && outputs.iter().any(has_failed);
+            Self { pod, cluster: status(outputs, pod), queues: queues(outputs, pod), is_unreachable }
+        };
+        pods.iter().map(probed).collect()
+    }
+}
+
+fn status(outputs: &[&ProbeOutput], pod: &Pod) -> Result<(String, ClusterView), String> {
+    let sections = Sections::read(outputs, pod, STATUS)?;
+    let cluster: ClusterView = sections.json("status")?;
+    let name = sections.text("node")?.trim();
+    // The name from the container may lack the domain.
+    let has_name =
+        |node: &&String| node.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
+    let own = cluster.nodes().find(has_name).ok_or("its node name is not in the cluster status")?.clone();
+    Ok((own, cluster))
+}
+
+fn queues(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Vec<Queue>, String> {
+    #[derive(Deserialize)]
+    struct EvalResult {
+        value: Vec<Queue>,
+    }
+    let mut queues = Sections::read(outputs, pod, QUEUES)?.json::<EvalResult>("queues")?.value;
+    queues.sort_by(|one, other| one.name.cmp(&other.name));
+    Ok(queues)
+}

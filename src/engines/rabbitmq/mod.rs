@@ -1,0 +1,47 @@
+//! RabbitMQ: quorum queues and streams have replicas on several nodes, classic queues exist on one node.
+//!
+//! Two probes per pod (`probe.sh`), in parallel because each starts an Erlang VM: cluster status and queues. Changes are sent through
+//! a remaining node (`change.sh`), which can control all others. The recordings in `tests/data/rabbitmq` are from RabbitMQ 3.10.8
+//! and 4.0.5.
+//!
+//! A short downtime of a node needs no preparation: on shutdown it transfers its queue leaders itself, and queues accept messages
+//! again after 0.2 s. With maintenance mode before the shutdown it was 0.4 s.
+
+mod answers;
+mod removal;
+#[cfg(test)]
+mod tests;
+mod topology;
+
+use crate::engine::fingerprint::Fingerprint;
+use crate::engine::{AdditionMethod, Engine, FixedSettings, RemovalMethod, Restart, Resync};
+
+/// How a workload is recognised as RabbitMQ.
+const FINGERPRINT: Fingerprint = Fingerprint {
+    labels: &[("app.kubernetes.io/name", Some("rabbitmq")), ("app.kubernetes.io/part-of", Some("rabbitmq"))],
+    images: &["rabbitmq"],
+    sidecars: &["exporter", "operator", "init", "setup", "metrics", "messaging", "topology"],
+    ports: &[[5672, 15672], [5672, 25672], [5672, 4369]],
+    variables: &["RABBITMQ_ERLANG_COOKIE", "RABBITMQ_NODENAME", "RABBITMQ_NODE_NAME"],
+};
+
+/// The entry in `ENGINES`.
+pub(super) const ENGINE: Engine = Engine {
+    name: "rabbitmq",
+    title: "RabbitMQ",
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| answers::probes(container),
+    read: topology::topology,
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    leader_transfer_hint: Some(
+        "each queue has its own leader; `rabbitmq-queues rebalance all` distributes the leaders",
+    ),
+    resync: Resync::Never("the cluster does not accept a node with an empty volume: it still lists the old node"),
+    restart: Restart { drain: removal::drain, ..Restart::PLAIN },
+    is_verified: true,
+    role_probes: &[answers::STATUS],
+    operations: removal::OPERATIONS,
+    fixed_settings: FixedSettings { memory: "vm_memory_high_watermark", cpu: "the Erlang schedulers" },
+    addition: AdditionMethod::by_template_or("rabbitmqctl join_cluster"),
+    ..Engine::UNKNOWN
+};

@@ -1,0 +1,160 @@
+//! Members, objections and findings from the output of all nodes.
+
+use super::answers::{ClusterView, ProbedPod, Queue};
+use crate::engine::addition::separate_cluster;
+use crate::engine::answer::one_line;
+use crate::engine::peers::{self, Peer};
+use crate::engine::unserved::data_without_writes;
+use crate::model::{
+    Code, Finding, Known, Objection, Part, PartCopy, Pod, PodName, ProbeOutput, Rule, Severity, Topology, Workload,
+};
+use crate::phrase::{count, few, kubectl};
+
+pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
+    let probed_pods = ProbedPod::all(pods, outputs);
+    let mut topology = peers::topology(pods, |pod| {
+        let probed = probed_pods.iter().find(|probed| probed.pod.meta.name == pod.meta.name).ok_or("not queried")?;
+        match &probed.cluster {
+            Ok((own, cluster)) => Ok(peer(own, cluster, &probed.queues, &probed_pods)),
+            Err(_)
+                if !probed.is_unreachable && is_removed(&probed_pods, pod) && !has_several_clusters(&probed_pods) =>
+            {
+                Ok(removed_peer(pod))
+            }
+            Err(why) => Err(why.clone()),
+        }
+    });
+    let reported = probed_pods.iter().find_map(|probed| probed.cluster.as_ref().ok());
+    topology.cluster = reported.map(|(_, cluster)| {
+        let running = cluster.nodes().filter(|node| cluster.is_running(node)).count();
+        format!("{running} of {} running", count(cluster.nodes().count(), "node"))
+    });
+    let answers =
+        probed_pods.iter().filter_map(|probed| Some((&probed.cluster.as_ref().ok()?.1, probed.queues.as_ref().ok()?)));
+    let queues = answers
+        .flat_map(|(cluster, queues)| queues.iter().map(|queue| (queue.display_name(), queue.accepts_writes(cluster))));
+    topology.findings.extend(data_without_writes(workload, queues));
+    topology.findings.extend(network_partition(workload, &probed_pods));
+    topology.findings.extend(reported.and_then(|(_, cluster)| alarm(workload, cluster)));
+    // A node that was reset and does not find its peers starts a cluster of its own.
+    let is_alone = |probed: &&ProbedPod<'_>| probed.cluster.as_ref().is_ok_and(|(_, own)| own.nodes().count() == 1);
+    if has_several_clusters(&probed_pods) {
+        let alone = probed_pods.iter().filter(is_alone);
+        topology
+            .findings
+            .extend(alone.map(|probed| separate_cluster(&super::ENGINE, &probed.pod.name(), "it lists no other node")));
+    }
+    topology.objections.extend(peers::unresponsive_peers(&topology.members, outputs));
+    topology
+}
+
+fn alarm(workload: &Workload, cluster: &ClusterView) -> Option<Finding> {
+    let alarm = cluster.alarms.first()?;
+    let field = |name: &str| alarm[name].as_str().map(one_line);
+    let (resource, node) = (field("resource").or_else(|| field("type")), field("node"));
+    let evidence = resource.zip(node).map(|(resource, node)| format!(": {resource} on {node}")).unwrap_or_default();
+    let subject = workload.database_display();
+    let message = format!("{subject} has {} in effect{evidence}", count(cluster.alarms.len(), "alarm"));
+    Some(Finding::new(Severity::Critical, Code::AlarmRaised, &subject, message).why("all nodes block their publishers"))
+}
+
+/// Reports a network partition with the nodes on its smallest side.
+fn network_partition(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
+    let views = probed_pods.iter().filter_map(|probed| Some(&probed.cluster.as_ref().ok()?.1));
+    let running = |cluster: &ClusterView| {
+        let name = |node: &String| pod_of(probed_pods, cluster, node).map_or_else(|| one_line(node), |pod| pod.0);
+        cluster.nodes().filter(|node| cluster.is_running(node)).map(name).collect()
+    };
+    let sides = || views.clone().filter(|cluster| !cluster.partitions.is_empty()).map(running);
+    let minority: Vec<String> = sides().min_by_key(Vec::len)?;
+    let subject = workload.database_display();
+    let finding = |sides: String| {
+        let message = format!("{subject} has a network partition: {sides}");
+        Finding::new(Severity::Critical, Code::NetworkPartition, &subject, message).why("it does not end by itself")
+    };
+    if 2 * minority.len() >= probed_pods.len() || sides().any(|side| side != minority && side.len() == minority.len()) {
+        let action =
+            "keep the side with the messages that clients need, and restart the other nodes, which lose theirs";
+        return Some(finding("no side has a majority".to_owned()).option(action, None));
+    }
+    let restart = minority.first().filter(|pod| probed_pods.iter().any(|probed| probed.pod.meta.name == **pod));
+    Some(finding(format!("{} cut off", few(&minority))).option(
+        "restart each node that is cut off; it rejoins, and loses the messages that only it has accepted",
+        restart.map(|pod| kubectl("delete pod {} -n {}", &[pod, &workload.meta.namespace])),
+    ))
+}
+
+fn peer(own: &str, cluster: &ClusterView, queues: &Result<Vec<Queue>, String>, probed_pods: &[ProbedPod<'_>]) -> Peer {
+    let in_maintenance = cluster.in_maintenance(own);
+    // Khepri and `pause_minority` need a majority of the nodes.
+    let vote = |node: &String| PartCopy::new(pod_of(probed_pods, cluster, node), cluster.is_running(node));
+    let nodes = Part::voters("node", cluster.nodes().map(vote));
+    let hosted = || queues.iter().flatten().filter(|queue| queue.nodes().iter().any(|node| node == own));
+    Peer {
+        serves: !in_maintenance,
+        shown_as: in_maintenance.then(|| "maintenance mode".to_owned()),
+        share: queues.is_ok().then(|| count(hosted().count(), "queue")),
+        version: Known::or_unknown(cluster.version(own), "no version reported"),
+        parts: hosted()
+            .filter_map(|queue| queue.part(|node| pod_of(probed_pods, cluster, node)))
+            .chain([nodes])
+            .collect(),
+        objections: objections(own, cluster, queues.as_ref().err()),
+        ..Peer::named(one_line(own))
+    }
+}
+
+/// Finds the pod of a node: by the name that it reports, or by the name of the pod if it does not respond.
+pub(super) fn pod_of(probed_pods: &[ProbedPod<'_>], cluster: &ClusterView, node: &str) -> Option<PodName> {
+    let runs_node = |probed: &&ProbedPod<'_>| match &probed.cluster {
+        Ok((own, _)) => own == node,
+        Err(_) => cluster.node_of(probed.pod).is_some_and(|named| named == node),
+    };
+    probed_pods.iter().find(runs_node).map(|probed| probed.pod.name())
+}
+
+/// Whether the nodes that responded form several clusters. A node that none of them lists may then be a cluster of its own.
+pub(super) fn has_several_clusters(probed_pods: &[ProbedPod<'_>]) -> bool {
+    let reports = || probed_pods.iter().filter_map(|probed| probed.cluster.as_ref().ok());
+    reports().any(|(own, _)| reports().any(|(_, cluster)| !cluster.nodes().any(|node| node == own)))
+}
+
+/// Whether the cluster does not list the node of a pod. Always `false` when the nodes are not named after their pods.
+pub(super) fn is_removed(probed_pods: &[ProbedPod<'_>], pod: &Pod) -> bool {
+    let others = probed_pods.iter().filter(|probed| probed.pod.meta.name != pod.meta.name);
+    let mut reports = others.filter_map(|probed| probed.cluster.as_ref().ok()).peekable();
+    let belongs_to_other_pod = |cluster: &ClusterView, node: &String| {
+        probed_pods
+            .iter()
+            .any(|probed| probed.pod.meta.name != pod.meta.name && cluster.node_of(probed.pod) == Some(node))
+    };
+    reports.peek().is_some()
+        && reports.all(|(_, cluster)| cluster.nodes().all(|node| belongs_to_other_pod(cluster, node)))
+}
+
+fn removed_peer(pod: &Pod) -> Peer {
+    Peer { serves: false, shown_as: Some("not in the cluster".to_owned()), ..Peer::named(pod.meta.name.clone()) }
+}
+
+fn objections(own: &str, cluster: &ClusterView, queues_error: Option<&String>) -> Vec<Objection> {
+    let mut found = Vec::new();
+    let others = || cluster.nodes().filter(|node| *node != own);
+    let down: Vec<&String> = others().filter(|node| !cluster.is_running(node)).collect();
+    if !down.is_empty() {
+        found.push(Rule::MemberDown.transient(format!("{} not running", one_line(&few(&down)))));
+    }
+    let in_maintenance: Vec<&String> = others().filter(|node| cluster.in_maintenance(node)).collect();
+    if !in_maintenance.is_empty() {
+        found.push(Rule::Health.transient(format!("{} in maintenance mode", one_line(&few(&in_maintenance)))));
+    }
+    if !cluster.partitions.is_empty() {
+        found.push(Rule::Health.transient("the cluster has a network partition".to_owned()));
+    }
+    if !cluster.alarms.is_empty() {
+        found.push(Rule::Health.transient(format!("{} in effect", count(cluster.alarms.len(), "alarm"))));
+    }
+    if let Some(why) = queues_error {
+        found.push(Rule::Quorum.unknown(format!("it is unknown whether queues would lose their quorum ({why})")));
+    }
+    found
+}

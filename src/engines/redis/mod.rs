@@ -1,0 +1,64 @@
+//! Redis and Valkey: a master with replicas, with or without Sentinel, and Redis Cluster.
+//!
+//! One probe per server over one connection: `INFO`, three settings, and the nodes of a cluster (`probe.sh`); another one per
+//! sentinel (`probe-sentinel.sh`). Roles come from the servers; sentinels only add whether a failover is possible.
+//! `tests/data/redis` was recorded from Redis 7.0.15 and Valkey 8.1.
+
+mod cluster;
+mod cluster_removal;
+mod findings;
+mod info;
+mod nodes;
+mod objections;
+mod operations;
+mod probe;
+mod promotion;
+mod recognise;
+mod removal;
+mod resync;
+mod sentinel;
+mod server;
+mod topology;
+
+#[cfg(test)]
+mod tests;
+
+use crate::engine::{
+    AdditionMethod, Copies, Engine, FailoverManager, FixedSettings, FollowEmpty, Operations, Promoter, RemovalMethod,
+    Restart, Resync,
+};
+
+/// The entry in `ENGINES`.
+pub(super) const ENGINE: Engine = Engine {
+    name: "redis",
+    title: "Redis",
+    is_verified: true,
+    recognition: &recognise::FINGERPRINT,
+    probes: |_, pod, container| probe::probes(pod, container),
+    read: topology::topology,
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    resync: Resync::Verified(resync::rebuild),
+    restart: Restart { risk: resync::restart_risk, ..Restart::PLAIN },
+    promoter: Some(Promoter {
+        judge: promotion::judge,
+        repair: promotion::repair,
+        disconnect_clients: || Some(operations::DISCONNECT_CLIENTS.with(&[])),
+        shard_primary_of: promotion::shard_primary_of,
+        manager: FailoverManager {
+            is_active: promotion::has_failover_manager,
+            check_no_other: promotion::check_no_other_sentinels,
+            stays_primary: promotion::stays_primary,
+            quorum_loss_hint: promotion::quorum_loss_hint,
+            ..FailoverManager::NONE
+        },
+        unsaved_role: promotion::unsaved_role,
+        saved_as_primary: promotion::saved_as_master,
+        ..Promoter::new(promotion::promotion, 6379)
+    }),
+    role_probes: &[probe::ID],
+    operations: Operations { pipes: operations::PIPES, cleanups: operations::CLEANUPS, ..operations::OPERATIONS },
+    copies: Copies { follow_empty: FollowEmpty::Primary, ..Copies::USUAL },
+    fixed_settings: FixedSettings { memory: "maxmemory", cpu: "io-threads" },
+    addition: AdditionMethod { risk: Some("may start a second primary"), ..AdditionMethod::BY_TEMPLATE },
+    ..Engine::UNKNOWN
+};

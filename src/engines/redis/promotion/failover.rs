@@ -1,0 +1,343 @@
+//! Failover: the most advanced replica becomes the master while the old master does not respond.
+//!
+//! ```text
+//! before   check that the others can connect to the candidate, and that all can save their configuration
+//! (fence)  stop the failed master's pod and keep it from starting
+//! promote  once no replica is connected to it, and none is ahead of the candidate, promote the candidate
+//! after    make the other replicas replicate from it
+//! (rejoin) a helper pod configures the failed master as a replica; only then may its pod restart
+//! ```
+//!
+//! If its configuration file is not on its volume, it restarts as a master and becomes a replica as soon as it responds
+//! (`demote`); by then the Services select the new master. With Sentinel, a sentinel runs the failover (`sentinel_failover`);
+//! in a Redis Cluster a replica replaces the master of its own slots with the votes of a majority of masters (`cluster_failover_force`).
+
+use super::check::{has_data, is_master, is_most_advanced, pod_replicates_from};
+use super::failover_command::{
+    COMMAND_TIMEOUT, REPLICATION_TIMEOUT, replicate_from, save_role, step, test_config_rewrite, test_connection,
+};
+use super::{cluster_failover_force, eligibility, sentinel_failover};
+use crate::engine::{DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, PromotionRequest, Rejoin};
+use crate::engines::redis::operations;
+use crate::engines::redis::server::{Server, Upstream};
+use crate::engines::redis::topology::{ProbedPod, is_cluster};
+use crate::model::{Known, Objection, Rule, Workload, is_at};
+use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Timeout, Undo};
+
+/// Timeout for starting a helper pod and writing one line.
+const HELPER_POD_TIMEOUT: Timeout = Timeout::seconds(300);
+
+/// The remaining members.
+pub(super) struct Failover<'a> {
+    pub(super) request: &'a PromotionRequest<'a>,
+    pub(super) failed_primary: &'a FailedPrimary,
+    /// The IP address of the failed master's pod, if it still has one.
+    pub(super) ip: Option<&'a str>,
+    pub(super) probed_pods: Vec<ProbedPod<'a>>,
+    pub(super) candidate: Server,
+    pub(super) siblings: Vec<(&'a MemberServer, Server)>,
+}
+
+/// Returns the objections and steps for promoting a replica without its master.
+pub(super) fn promotion(
+    answers: &ProbeAnswers<'_>,
+    request: &PromotionRequest<'_>,
+    failed: &FailedPrimary,
+) -> Promotion {
+    let refused = |objections| Promotion { objections, ..Promotion::default() };
+    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
+    let failover = match Failover::new(answers, probed_pods, request, failed) {
+        Ok(failover) => failover,
+        Err(objection) => return refused(vec![objection]),
+    };
+    if is_cluster(&failover.probed_pods) {
+        return cluster_failover_force::promotion(&failover);
+    }
+    if failover.probed_pods.iter().any(|probed| probed.sentinel.is_some()) {
+        return sentinel_failover::promotion(&failover);
+    }
+    let mut objections = failover.objections();
+    if request.candidate.host.is_none() {
+        let measured = format!("{} has no DNS name in the governing Service", failover.candidate_name());
+        objections
+            .push(Rule::Clients.permanent(measured).limit("the other members need a stable DNS name to connect to it"));
+    }
+    match (&request.candidate.host, &failover.candidate.upstream) {
+        (Some(host), Some(upstream)) if objections.is_empty() => failover.promotion(host, upstream),
+        (_, _) => refused(objections),
+    }
+}
+
+impl<'a> Failover<'a> {
+    fn new(
+        answers: &ProbeAnswers<'a>,
+        probed_pods: Vec<ProbedPod<'a>>,
+        request: &'a PromotionRequest<'a>,
+        failed: &'a FailedPrimary,
+    ) -> Result<Self, Objection> {
+        let read = |member: &MemberServer| {
+            let found = probed_pods.iter().find(|one| one.name() == member.pod.name);
+            let server = found.map_or(Err("no pod"), |one| one.server.as_ref().map_err(String::as_str));
+            server.cloned().map_err(|why| {
+                let measured = format!("{} does not respond: {why}", member.pod.name);
+                Rule::Unresponsive.unknown(measured).limit("all remaining members must respond")
+            })
+        };
+        let candidate = read(&request.candidate)?;
+        let siblings = request.siblings.iter().map(|member| Ok((member, read(member)?))).collect::<Result<_, _>>()?;
+        let pod = answers.pods.iter().find(|pod| pod.meta.name == failed.pod.0);
+        let ip = pod.and_then(|pod| pod.ip.as_deref());
+        Ok(Self { request, failed_primary: failed, ip, probed_pods, candidate, siblings })
+    }
+
+    fn candidate_name(&self) -> &str {
+        &self.request.candidate.pod.name
+    }
+
+    fn members(&self) -> impl Iterator<Item = (&MemberServer, &Server)> {
+        let siblings = self.siblings.iter().map(|(member, server)| (*member, server));
+        std::iter::once((&self.request.candidate, &self.candidate)).chain(siblings)
+    }
+
+    /// Whether a host name or address is the failed master's.
+    pub(super) fn is_failed_primary(&self, host: &str) -> bool {
+        let name = self.failed_primary.pod.as_str();
+        is_at(&self.request.workload.meta.namespace, name, self.ip, host)
+            || self.probed_pods.iter().any(|probed| probed.name() == name && probed.pod.is_host(host))
+    }
+
+    /// Returns the probed pod of a member.
+    pub(super) fn probed_pod(&self, member: &MemberServer) -> Option<&ProbedPod<'a>> {
+        self.probed_pods.iter().find(|probed| probed.name() == member.pod.name)
+    }
+
+    pub(super) fn objections(&self) -> Vec<Objection> {
+        let mut objections: Vec<Objection> =
+            self.members().flat_map(|(member, server)| self.check_replica(member, server)).collect();
+        for (member, server) in self.members() {
+            let upstream = server.upstream.as_ref().map(|upstream| upstream.host.as_str());
+            if let Some(host) = upstream.filter(|host| !self.is_failed_primary(host)) {
+                let measured =
+                    format!("{} replicates from {host}, not from {}", member.pod.name, self.failed_primary.pod);
+                objections.push(
+                    Rule::Replicating.permanent(measured).limit("all replicas must replicate from the failed master"),
+                );
+            }
+        }
+        objections.extend(self.check_most_advanced(self.siblings.iter().map(|(member, server)| (*member, server))));
+        // The failed master counts as a replica: it rejoins as one.
+        objections.extend(eligibility::check_min_replicas(
+            self.candidate_name(),
+            &self.candidate,
+            self.siblings.len() + 1,
+        ));
+        objections
+    }
+
+    /// Every replica must be disconnected from the failed master, have a complete copy, and be read-only.
+    pub(super) fn check_replica(&self, member: &MemberServer, server: &Server) -> Vec<Objection> {
+        let (name, from) = (&member.pod.name, &self.failed_primary.pod);
+        let writable = |measured| vec![Rule::TwoPrimaries.permanent(measured).limit("only the master may be writable")];
+        let Some(upstream) = &server.upstream else { return writable(format!("{name} is a master")) };
+        let mut objections = Vec::new();
+        if !upstream.read_only {
+            objections.extend(writable(format!("{name} is writable (replica-read-only no)")));
+        }
+        if upstream.is_syncing {
+            objections.push(
+                Rule::Replicating
+                    .transient(format!("{name} is syncing from {from}"))
+                    .limit("replicas must have a complete copy"),
+            );
+        } else if upstream.is_up {
+            let measured = format!("{name} is still connected to {from}");
+            objections.push(
+                Rule::PrimaryResponds.transient(measured).limit("a failover needs a master that does not respond").hint(
+                    "wait for repl-timeout (60 s by default); if the connection persists, the master is still running",
+                ),
+            );
+        }
+        objections
+    }
+
+    /// No other replica may be ahead of the candidate.
+    pub(super) fn check_most_advanced<'s>(
+        &self,
+        others: impl Iterator<Item = (&'s MemberServer, &'s Server)>,
+    ) -> Vec<Objection> {
+        let name = self.candidate_name();
+        let unknown = |measured| Rule::NotRead.unknown(measured);
+        // An offset of 0 or 1 means that the replica restarted without its data, or never had any.
+        if self.candidate.offset <= 1 {
+            return vec![unknown(format!("the replication offset of {name} is unknown"))];
+        }
+        let others = others.filter_map(|(member, server)| {
+            let other = &member.pod.name;
+            match server.comparable_offset(&self.candidate) {
+                None => Some(
+                    unknown(format!(
+                        "{name} and {other} have different replication IDs: it is unknown which one is ahead"
+                    ))
+                    .hint(format!("bring {} back", self.failed_primary.pod)),
+                ),
+                Some(offset) if offset > self.candidate.offset => Some(
+                    Rule::Lag
+                        .permanent(format!(
+                            "{name} is at replication offset {}, {other} at {offset}",
+                            self.candidate.offset
+                        ))
+                        .limit("the most advanced replica must be promoted")
+                        .hint(format!("use --to {other}")),
+                ),
+                Some(_) => None,
+            }
+        });
+        others.collect()
+    }
+
+    fn promotion(&self, host: &str, upstream: &Upstream) -> Promotion {
+        let to = &self.request.candidate;
+        // All servers of a StatefulSet use the same port.
+        let port = upstream.port.as_str();
+        let servers = self.members().map(|(_, server)| server);
+        let Promotion { rejoin, demote_on_return, .. } =
+            rejoin(self.request.workload, self.failed_primary, servers, to, (host, port));
+        let members: Vec<&MemberServer> = self.siblings.iter().map(|(member, _)| *member).collect();
+        let connection_tests = members.iter().map(|member| test_connection(member, to, host, port));
+        let description = format!("promote {} (REPLICAOF NO ONE)", to.pod.name);
+        let mut promote = self.promote(to.command(description, operations::PROMOTE.with(&[])), COMMAND_TIMEOUT);
+        promote.ensures.push(has_data(to, &self.candidate));
+        Promotion {
+            notes: self.notes(rejoin.is_some()),
+            before: connection_tests.chain([test_config_rewrite(to, operations::REWRITE_CONFIG.with(&[]))]).collect(),
+            promote: vec![promote],
+            // The members have the same configuration. The AOF survives the process, but its end may not survive the node.
+            restart_risk: (!self.candidate.has_aof || !self.failed_primary.node_ready).then(|| {
+                format!(
+                    "{} would restart with older data than its replicas, and they would resync from it",
+                    self.failed_primary.pod
+                )
+            }),
+            // A promotion that was interrupted counts as done without it.
+            after: std::iter::once(save_role(to, operations::REWRITE_CONFIG.with(&[])))
+                .chain(members.iter().map(|member| replicate_from(member, to, host, port)))
+                .collect(),
+            rejoin,
+            demote_on_return,
+            ..self.base_promotion()
+        }
+    }
+
+    /// Describes the data loss, which does not depend on how the candidate is promoted.
+    pub(super) fn base_promotion(&self) -> Promotion {
+        let loss = self.data_loss();
+        let estimate = loss.estimate.as_ref().map(|estimate| format!("; {estimate}")).unwrap_or_default();
+        let from = &self.failed_primary.pod;
+        Promotion {
+            summary: format!("failover discards data that exists only on {from}; its size is unknown{estimate}"),
+            loss: Some(loss),
+            ..Promotion::default()
+        }
+    }
+
+    /// Returns the data loss. The latest offset of a master is only in its memory, so the loss is unknown.
+    fn data_loss(&self) -> DataLoss {
+        let why = format!("the last replication offset of {} is unknown", self.failed_primary.pod);
+        let since = match self.candidate.upstream.as_ref().and_then(|upstream| upstream.down_seconds) {
+            Some(seconds) => format!("lost its connection {seconds} s ago"),
+            None => "does not report when it lost its connection".to_owned(),
+        };
+        DataLoss {
+            bytes: Known::unknown(why.clone()),
+            transactions: Known::Unknown(why),
+            estimate: Some(format!(
+                "{} has replicated up to offset {}, and {since}",
+                self.candidate_name(),
+                self.candidate.offset
+            )),
+        }
+    }
+
+    fn notes(&self, is_on_pvc: bool) -> Vec<String> {
+        let (to, from) = (self.candidate_name(), self.failed_primary.pod.as_str());
+        let rejoin_note = if is_on_pvc {
+            format!("{from} resyncs from {to} when it rejoins, and discards data that exists only on {from}")
+        } else {
+            format!(
+                "{from} has no configuration file on its volume: it restarts as a master, and becomes a replica of \
+                 {to} as soon as it responds; writes that clients send directly to {from} before that are lost; this \
+                 repeats after every restart of {from}, and {to} restarts as its replica: change the roles in the pod template"
+            )
+        };
+        let mut notes = vec![rejoin_note];
+        let followers = self.siblings.len();
+        if let Known::Value(required) = self.candidate.min_replicas
+            && required as usize > followers
+        {
+            notes.push(format!(
+                "{to} refuses writes until {from} replicates from it (min-replicas-to-write {required})"
+            ));
+        }
+        notes
+    }
+
+    /// The candidate is promoted by `effect`, after the check that no other replica is ahead of it.
+    pub(super) fn promote(&self, effect: Effect, timeout: Timeout) -> Step {
+        let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
+        let (name, run_id) = (&to.pod.name, self.candidate.run_id.as_deref().unwrap_or_default());
+        let reversal = Reversal {
+            effect: to.command(format!("keep {name} as a replica"), operations::CHECK_STILL_REPLICA.with(&[run_id])),
+            applied_when: AppliedWhen::Idempotent,
+            ensures: Vec::new(),
+        };
+        let why = format!("data that exists only on {from} is lost, and {from} rejoins as a replica of {name}");
+        let undo = Undo::PointOfNoReturn { by: Box::new(reversal), why };
+        let step = step(effect, AppliedWhen::Observed(is_master(to)), vec![is_master(to)], undo, timeout);
+        Step { requires: vec![is_most_advanced(to, from)], ..step }
+    }
+}
+
+/// How the failed master becomes a replica of `to`: in a helper pod if all `servers` have the same configuration file on a PVC, otherwise
+/// as soon as it responds.
+pub(super) fn rejoin<'s>(
+    workload: &Workload,
+    failed: &FailedPrimary,
+    mut servers: impl Iterator<Item = &'s Server>,
+    to: &MemberServer,
+    (host, port): (&str, &str),
+) -> Promotion {
+    let from = failed.pod.as_str();
+    let file = servers.next().and_then(|server| server.file.as_deref());
+    let file = file.filter(|file| {
+        servers.all(|server| server.file.as_deref() == Some(file))
+            && eligibility::is_on_pvc(workload, &failed.container, file)
+    });
+    let rejoin = file.map(|file| Rejoin {
+        description: format!("configure {from} to start as a replica of {}, in a helper pod", to.pod.name),
+        operation: operations::CONFIGURE_REPLICA.with(&[file, host, port]),
+        input: to.process(operations::ROLE.with(&[])),
+        port: None,
+        timeout: HELPER_POD_TIMEOUT,
+        why: format!("{from} must not start as a second master while {} is the master", to.pod.name),
+        rejoined_when: vec![pod_replicates_from(from, to)],
+        after: Vec::new(),
+    });
+    Promotion { rejoin, demote_on_return: file.is_none().then(|| demote(from, to, host, port)), ..Promotion::default() }
+}
+
+/// Makes the old master a replica as soon as it responds.
+fn demote(from: &str, to: &MemberServer, host: &str, port: &str) -> Step {
+    // Derive its DNS name from the candidate's: both are in the same Service.
+    let domain = host.strip_prefix(to.pod.name.as_str()).unwrap_or_default();
+    let description = format!("make {from} replicate from {} as soon as it responds", to.pod.name);
+    let arguments = [&format!("{from}{domain}"), port, host, port];
+    let demote = step(
+        to.poll(description, operations::DEMOTE.with(&arguments)),
+        AppliedWhen::Idempotent,
+        vec![pod_replicates_from(from, to)],
+        Undo::Impossible { why: format!("{from} must not remain a second master while {} is the master", to.pod.name) },
+        REPLICATION_TIMEOUT,
+    );
+    // `kubectl apply` may have reverted the selector of a Service.
+    Step { requires: vec![Check::NoWritesRouted { pod: from.into() }], ..demote }
+}

@@ -1,0 +1,271 @@
+//! Removal of a replica: nothing may replicate from it, writes must not require it, and the sentinels must forget it.
+
+use super::objections::min_replicas_violation;
+use super::sentinel::{Address, MonitoredMaster};
+use super::topology::{ProbedPod, is_cluster};
+use super::{cluster_removal, recognise};
+use crate::engine::removal::check_no_followers;
+use crate::engine::shortage::SAFE_SIZE;
+use crate::engine::voting_group::is_majority;
+use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::engines::redis::operations;
+use crate::model::{Known, Member, Objection, PodName, Role, Rule, Topology, Verdict, is_at};
+use crate::phrase::count;
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo, When};
+
+/// A sentinel finds replicas through the master every 10 s, and other sentinels through their hello messages every 2 s.
+const RESET_TIMEOUT: Timeout = Timeout::seconds(180);
+
+/// Returns the objections against removing a member, and the steps for it.
+pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
+    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
+    if is_cluster(&probed_pods) {
+        return cluster_removal::removal(answers, request, &probed_pods);
+    }
+    let removed = probed_pods.iter().find(|probed| probed.name() == request.name.0);
+    // More members than this one may be removed in the same run.
+    let (remaining, removed_pods): (Vec<_>, Vec<_>) =
+        probed_pods.iter().partition(|probed| request.remains(probed.pod));
+    let (mut objections, mut after) = (Vec::from_iter(check_no_cascade(answers, &request.name)), Vec::new());
+    objections.extend(check_min_replicas(&probed_pods, &removed_pods));
+    for probed in &remaining {
+        match &probed.sentinel {
+            None => {}
+            Some(Err(why)) => objections.push(
+                Rule::Manager
+                    .unknown(format!("the sentinel of {} does not respond ({why})", probed.name()))
+                    .limit("every remaining sentinel must forget the member"),
+            ),
+            Some(Ok(all)) => {
+                for monitored in all {
+                    objections.extend(check_sentinel_quorum(monitored, probed, &removed_pods));
+                    after.extend(removed.and_then(|removed| reset_sentinel(monitored, probed, removed, &remaining)));
+                }
+            }
+        }
+    }
+    // Several sentinels usually cause the same objection.
+    objections.dedup_by(|one, other| one.measured == other.measured);
+    let rejoin_check = answers.topology.member(&request.name).and_then(rejoin_check);
+    Removal {
+        objections,
+        removed_when: removed.and_then(disconnected_check).into_iter().collect(),
+        rejoined_when: rejoin_check.into_iter().collect(),
+        after,
+        ..Removal::default()
+    }
+}
+
+/// A member that replicates now must do so again after its removal is undone. Its pod is ready before that.
+fn rejoin_check(member: &Member) -> Option<Check> {
+    (member.receiving == Some(Known::Value(true))).then(|| replicating_check(&member.pod))
+}
+
+/// Builds the check that a member has finished its sync and is connected to its master.
+pub(super) fn replicating_check(pod: &PodName) -> Check {
+    Check::Engine(EngineCheck::new(
+        "replicating",
+        &[("pod", pod.as_str())],
+        format!("{pod} replicates from its master"),
+    ))
+}
+
+/// Replicas of the removed replica would stop replicating.
+pub(super) fn check_no_cascade(answers: &ProbeAnswers<'_>, pod: &PodName) -> Option<Objection> {
+    check_no_followers(answers, pod, "make them replicate from the master first (`REPLICAOF`)")
+}
+
+/// The master must not refuse writes because of missing replicas.
+fn check_min_replicas(probed_pods: &[ProbedPod<'_>], removed_pods: &[&ProbedPod<'_>]) -> Option<Objection> {
+    let masters: Vec<&ProbedPod<'_>> = probed_pods.iter().filter(|probed| probed.is_master()).collect();
+    let [ProbedPod { server: Ok(master), .. }] = masters.as_slice() else { return None };
+    let rule = "the master must keep enough replicas to accept writes";
+    Some(match min_replicas_violation(master, removed_pods)? {
+        Known::Value(why) => Rule::MinReplicas
+            .permanent(why)
+            .limit(rule)
+            .hint("lower min-replicas-to-write first, or keep more replicas"),
+        Known::Unknown(why) => Rule::MinReplicas.unknown(why).limit(rule),
+    })
+}
+
+/// Returns the objections if the remaining sentinels could not run a failover, or if one is running.
+fn check_sentinel_quorum(
+    monitored: &MonitoredMaster,
+    probed: &ProbedPod<'_>,
+    removed_pods: &[&ProbedPod<'_>],
+) -> Vec<Objection> {
+    let mut found = Vec::new();
+    if monitored.failover_in_progress {
+        let measured = format!("the sentinel of {} is running a failover of {}", probed.name(), monitored.name);
+        found.push(Rule::Manager.transient(measured).limit("no member can be removed during a failover"));
+    }
+    let known = monitored.others.len() + 1;
+    // Behind a proxy, sentinels list each other under other addresses.
+    let is_counted =
+        |one: &&&ProbedPod<'_>| one.sentinel.as_ref().is_some_and(|own| own.is_ok() || monitored.lists_sentinel(one));
+    let removed_count = removed_pods.iter().filter(is_counted).count();
+    // Sentinels never forget one that is gone.
+    let is_dead = |other: &&Address| !other.is_up && !removed_pods.iter().any(|one| one.is_host(&other.host));
+    let left = known.saturating_sub(removed_count + monitored.others.iter().filter(is_dead).count());
+    if removed_count > 0 && (left < monitored.quorum as usize || !is_majority(left, known)) {
+        let measured = format!("{} of {known} would remain", count(left, "sentinel"));
+        let rule = format!("a failover needs a majority of the sentinels, and the quorum of {}", monitored.quorum);
+        let hint = format!(
+            "lower the quorum (`{}`), or keep more sentinels",
+            crate::phrase::command("SENTINEL SET {} quorum N", &[&monitored.name])
+        );
+        found.push(Rule::Tolerance.permanent(measured).limit(rule).hint(hint));
+    } else if removed_count > 0 && left < SAFE_SIZE {
+        let measured = format!("{} of {known} would remain", count(left, "sentinel"));
+        let rule =
+            format!("with fewer than {SAFE_SIZE} sentinels, there is no failover when the pod of the master fails");
+        found.push(Rule::Tolerance.permanent(measured).limit(rule));
+    }
+    found
+}
+
+/// Builds the step that makes one sentinel forget the member. Sentinels are reset one after another, each only after the
+/// previous one has found all others again: otherwise none could agree on a failover meanwhile.
+fn reset_sentinel(
+    monitored: &MonitoredMaster,
+    probed: &ProbedPod<'_>,
+    removed: &ProbedPod<'_>,
+    remaining: &[&ProbedPod<'_>],
+) -> Option<Step> {
+    let container = recognise::sentinel(probed.pod)?;
+    let (pod, name) = (probed.name(), monitored.name.as_str());
+    let others = remaining.iter().filter(|other| other.name() != pod && other.sentinel.is_some()).count();
+    let ip = removed.pod.ip.as_deref().unwrap_or_default();
+    let params = [("pod", pod), ("name", name), ("gone", removed.name()), ("ip", ip), ("others", &others.to_string())];
+    let description =
+        format!("the sentinel of {pod} no longer lists {}, and has found the other members again", removed.name());
+    Some(Step {
+        when: When::Always,
+        // A sentinel finds the replicas only through the master: after a reset, it could not replace one that is down.
+        requires: vec![Check::Engine(EngineCheck::new(
+            "master-up",
+            &params[..2],
+            format!("the sentinel of {pod} reaches the master"),
+        ))],
+        effect: Effect::Command {
+            pod: ObjectRef::of(&probed.pod.meta),
+            container,
+            description: format!("make the sentinel of {pod} forget {} (SENTINEL RESET {name})", removed.name()),
+            operation: operations::RESET_SENTINEL.with(&[name]),
+        },
+        applied_when: AppliedWhen::Idempotent,
+        ensures: vec![Check::Engine(EngineCheck::new("forgotten", &params, description))],
+        undo: Undo::NotNeeded { why: "sentinels find a returning replica by themselves".to_owned() },
+        timeout: RESET_TIMEOUT,
+    })
+}
+
+/// Builds the check that no server lists the member as its replica.
+fn disconnected_check(removed: &ProbedPod<'_>) -> Option<Check> {
+    let ip = removed.pod.ip.as_deref()?;
+    let params = [("pod", removed.name()), ("ip", ip)];
+    Some(Check::Engine(EngineCheck::new(
+        "disconnected",
+        &params,
+        format!("no server lists {} as its replica", removed.name()),
+    )))
+}
+
+/// Judges a check of this engine. A missing answer does not prove a removal.
+pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
+    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
+    match check.code.as_str() {
+        "left" => cluster_removal::is_removed(check, &probed_pods),
+        "joined" => cluster_removal::has_rejoined(check, &probed_pods),
+        "replicating" => judge_replicating(check.param("pod"), answers.topology),
+        "disconnected" => is_disconnected(check, &probed_pods),
+        "master-up" => judge_sentinel(check, &probed_pods, |_, monitored| reaches_master(monitored, &probed_pods)),
+        "forgotten" => judge_sentinel(check, &probed_pods, |probed, monitored| {
+            is_forgotten(check, probed, monitored, &probed_pods)
+        }),
+        other => Verdict::broken(format!("Redis has no check named {other}")),
+    }
+}
+
+fn judge_replicating(pod: &str, topology: &Topology) -> Verdict {
+    let member = topology.members.iter().find(|member| member.pod.as_str() == pod);
+    match member.map(|member| (&member.role, &member.receiving)) {
+        None => Verdict::unknown(format!("pod {pod} not found")),
+        Some((Known::Unknown(why), _)) => Verdict::unknown(format!("the role of {pod} is unknown ({why})")),
+        Some((Known::Value(Role::Primary), _)) => Verdict::broken(format!("{pod} is a master now")),
+        Some((Known::Value(_), Some(Known::Value(true)))) => Verdict::Holds,
+        Some((Known::Value(_), _)) => Verdict::not_yet(format!("{pod} does not replicate from its master yet")),
+    }
+}
+
+fn is_disconnected(check: &EngineCheck, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+    let (name, ip) = (check.param("pod"), check.param("ip"));
+    let others = probed_pods.iter().filter(|probed| probed.name() != name);
+    others.fold(Verdict::Holds, |sum, probed| {
+        sum.and(match &probed.server {
+            Err(why) => Verdict::unknown(format!("the replicas of {} are unknown ({why})", probed.name())),
+            Ok(server) => {
+                let is_member = |host: &str| is_at(&probed.pod.meta.namespace, name, Some(ip), host);
+                match server.followers.iter().find(|follower| is_member(&follower.host)) {
+                    Some(_) => Verdict::not_yet(format!("{} still lists {name} as its replica", probed.name())),
+                    None => Verdict::Holds,
+                }
+            }
+        })
+    })
+}
+
+/// Judges the state that the sentinel of a check reports.
+fn judge_sentinel(
+    check: &EngineCheck,
+    probed_pods: &[ProbedPod<'_>],
+    judge: impl Fn(&ProbedPod<'_>, &MonitoredMaster) -> Verdict,
+) -> Verdict {
+    let (pod, name) = (check.param("pod"), check.param("name"));
+    let Some(probed) = probed_pods.iter().find(|probed| probed.name() == pod) else {
+        return Verdict::unknown(format!("pod {pod} not found"));
+    };
+    let monitored = match &probed.sentinel {
+        Some(Ok(all)) => all.iter().find(|monitored| monitored.name == name),
+        Some(Err(why)) => return Verdict::unknown(format!("the sentinel of {pod} does not respond ({why})")),
+        None => return Verdict::unknown(format!("{pod} has no sentinel")),
+    };
+    monitored.map_or_else(
+        || Verdict::broken(format!("the sentinel of {pod} does not monitor {name}")),
+        |monitored| judge(probed, monitored),
+    )
+}
+
+fn reaches_master(monitored: &MonitoredMaster, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+    let is_silent = |probed: &ProbedPod<'_>| probed.is_host(&monitored.master.host) && !probed.is_master();
+    if monitored.master.is_up && !monitored.failover_in_progress && !probed_pods.iter().any(is_silent) {
+        Verdict::Holds
+    } else {
+        Verdict::not_yet(format!("the master of {} is down, or is being replaced", monitored.name))
+    }
+}
+
+fn is_forgotten(
+    check: &EngineCheck,
+    probed: &ProbedPod<'_>,
+    monitored: &MonitoredMaster,
+    probed_pods: &[ProbedPod<'_>],
+) -> Verdict {
+    let (pod, gone) = (probed.name(), check.param("gone"));
+    let required = check.param("others").parse().unwrap_or(usize::MAX);
+    if monitored.lists_pod(&probed.pod.meta.namespace, gone, check.param("ip")) {
+        return Verdict::not_yet(format!("the sentinel of {pod} still lists {gone}"));
+    }
+    if monitored.others.len() < required {
+        return Verdict::not_yet(format!(
+            "the sentinel of {pod} has found {} of {required} other sentinels",
+            monitored.others.len()
+        ));
+    }
+    let replicas = probed_pods.iter().filter(|one| one.server().is_some_and(|server| server.upstream.is_some()));
+    let lost = replicas.filter(|one| !monitored.replicas.iter().any(|address| one.is_host(&address.host)));
+    lost.fold(Verdict::Holds, |sum, one| {
+        sum.and(Verdict::not_yet(format!("the sentinel of {pod} has not found {} yet", one.name())))
+    })
+}

@@ -1,0 +1,228 @@
+//! Builds the topology from all answers: a master with its replicas, or the nodes of a cluster.
+
+use std::collections::BTreeSet;
+
+use super::sentinel::{self, MonitoredMaster};
+use super::server::{ConnectedReplica, Server};
+use super::{cluster, findings, objections};
+use crate::model::{Known, Lag, Member, Pod, ProbeOutput, Role, Sessions, Topology, Workload};
+use crate::phrase::{count, few};
+
+/// A pod with its server and its sentinel.
+pub(super) struct ProbedPod<'a> {
+    pub(super) pod: &'a Pod,
+    /// The server, or the reason why its state is unknown.
+    pub(super) server: Result<Server, String>,
+    /// The masters that its sentinel monitors, or the reason why they are unknown; `None` without a sentinel.
+    pub(super) sentinel: Option<Result<Vec<MonitoredMaster>, String>>,
+}
+
+impl<'a> ProbedPod<'a> {
+    /// Parses the answers of all pods.
+    pub(super) fn all(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> Vec<Self> {
+        let read =
+            |pod: &'a Pod| Self { pod, server: Server::read(outputs, pod), sentinel: sentinel::read(outputs, pod) };
+        pods.iter().map(|pod| read(pod)).collect()
+    }
+
+    /// Returns the pod's name.
+    pub(super) fn name(&self) -> &'a str {
+        &self.pod.meta.name
+    }
+
+    /// Returns the server, if it responded.
+    pub(super) fn server(&self) -> Option<&Server> {
+        self.server.as_ref().ok()
+    }
+
+    /// Whether a host name or address is this pod's.
+    pub(super) fn is_host(&self, host: &str) -> bool {
+        self.pod.is_host(host)
+    }
+
+    /// Whether the server reports that it is a master.
+    pub(super) fn is_master(&self) -> bool {
+        self.server().is_some_and(|server| server.upstream.is_none())
+    }
+}
+
+/// Whether the servers are nodes of a Redis Cluster.
+pub(super) fn is_cluster(probed_pods: &[ProbedPod<'_>]) -> bool {
+    probed_pods.iter().filter_map(ProbedPod::server).any(|server| server.in_cluster)
+}
+
+/// Builds the topology.
+pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
+    let probed_pods = ProbedPod::all(pods, outputs);
+    let topology = if is_cluster(&probed_pods) {
+        cluster::topology(workload, &probed_pods)
+    } else {
+        master_and_replicas(workload, &probed_pods)
+    };
+    let title = probed_pods.iter().find_map(|probed| Some(probed.server()?.version.title.to_owned()));
+    Topology { version: version(&probed_pods), title, ..topology }
+}
+
+/// Returns the version that all members have.
+fn version(probed_pods: &[ProbedPod<'_>]) -> Known<String> {
+    let versions: BTreeSet<&str> =
+        probed_pods.iter().filter_map(ProbedPod::server).map(|server| server.version.number.as_str()).collect();
+    let reason = probed_pods.iter().find_map(|probed| probed.server.as_ref().err());
+    match versions.len() {
+        0 => Known::unknown(reason.map_or("no pods", String::as_str)),
+        1 => Known::or_unknown(versions.first().map(|version| (*version).to_owned()), "no pods"),
+        _ => Known::unknown(format!("members differ: {}", versions.into_iter().collect::<Vec<_>>().join(", "))),
+    }
+}
+
+/// The only master, or the reason why there is none to compare with.
+type Master<'s> = Result<&'s Server, String>;
+
+/// Builds the topology of a master and its replicas.
+fn master_and_replicas(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Topology {
+    let (master, upstream) = (master(probed_pods), upstream(probed_pods));
+    let sentinels = |probed: &ProbedPod<'_>| {
+        probed
+            .sentinel
+            .iter()
+            .flatten()
+            .flatten()
+            .map(|monitored| monitored.voters(probed, probed_pods))
+            .collect::<Vec<_>>()
+    };
+    Topology {
+        members: probed_pods.iter().map(|probed| member(probed, probed_pods, &master)).collect(),
+        cluster: summary(upstream.as_deref(), probed_pods),
+        upstream,
+        parts: probed_pods.iter().flat_map(sentinels).collect(),
+        objections: probed_pods
+            .iter()
+            .flat_map(objections::sentinel_blockers)
+            .chain(objections::replica_blockers(probed_pods))
+            .collect(),
+        findings: findings::replication_findings(workload, probed_pods),
+        ..Topology::unknown([], "Redis does not store its members")
+    }
+}
+
+fn master<'s>(probed_pods: &'s [ProbedPod<'_>]) -> Master<'s> {
+    let found: Vec<&Server> =
+        probed_pods.iter().filter(|probed| probed.is_master()).filter_map(ProbedPod::server).collect();
+    match found.as_slice() {
+        [one] => Ok(*one),
+        [] if probed_pods.iter().any(|probed| probed.server.is_err()) => Err("no master answered".to_owned()),
+        [] => Err("no master in this StatefulSet".to_owned()),
+        several => Err(format!("{} masters", several.len())),
+    }
+}
+
+/// Returns the master outside the StatefulSet, if no member is or might be a master. Only a link that is up proves that it
+/// exists: otherwise the configured host may be a deleted pod.
+fn upstream(probed_pods: &[ProbedPod<'_>]) -> Option<String> {
+    if probed_pods.iter().any(|probed| probed.is_master() || probed.server.is_err()) {
+        return None;
+    }
+    let upstreams = probed_pods.iter().filter_map(|probed| probed.server()?.upstream.as_ref());
+    let outside = |host: &str| !probed_pods.iter().any(|probed| probed.is_host(host));
+    let found: BTreeSet<String> = upstreams
+        .filter(|upstream| upstream.is_up && outside(&upstream.host))
+        .map(|upstream| format!("{}:{}", upstream.host, upstream.port))
+        .collect();
+    (found.len() == 1).then(|| found.into_iter().next()).flatten()
+}
+
+fn member(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>], master: &Master<'_>) -> Member {
+    let server = match &probed.server {
+        Ok(server) => server,
+        Err(why) => return Member::unknown(probed.pod.name(), why),
+    };
+    let role = if server.upstream.is_some() { Role::Replica } else { Role::Primary };
+    Member { role: Known::Value(role), ..base_member(probed, server, probed_pods, master) }
+}
+
+/// Describes a server, without its role, which depends on whether it is in a cluster.
+pub(super) fn base_member(
+    probed: &ProbedPod<'_>,
+    server: &Server,
+    probed_pods: &[ProbedPod<'_>],
+    master: &Result<&Server, String>,
+) -> Member {
+    let sessions = server.clients.clone().map(|unclassified| Sessions { unclassified, ..Sessions::default() });
+    let mut member = Member {
+        sessions,
+        position: Some(server.offset.to_string()),
+        is_empty: server.keys == Known::Value(0),
+        followers: Some(server.followers.iter().map(|follower| display_name(follower, probed_pods)).collect()),
+        ..Member::unknown(probed.pod.name(), "")
+    };
+    if let Some(upstream) = &server.upstream {
+        let is_up = upstream.is_up && !matches!(master, Ok(master) if master.replication_id != server.replication_id);
+        member.replication = Some(match (upstream.is_up, upstream.is_syncing) {
+            (_, true) => "syncing".to_owned(),
+            (true, false) if is_up => "online".to_owned(),
+            (true, false) => format!("replicates from {}:{}", upstream.host, upstream.port),
+            (false, false) => "link down".to_owned(),
+        });
+        member.receiving = Some(Known::Value(is_up));
+        member.source = Some(upstream.host.clone());
+        member.lag = Some(lag(probed, server, is_up, master));
+    }
+    member
+}
+
+/// Returns the lag of a replica.
+///
+/// The servers are probed one after another, and the offset that the master lists is up to a second old. So the replica's own
+/// offset counts if it is higher.
+fn lag(probed: &ProbedPod<'_>, server: &Server, is_up: bool, master: &Result<&Server, String>) -> Lag {
+    let master = match master {
+        Ok(_) if !is_up => Err("disconnected"),
+        Ok(master) => server
+            .comparable_offset(master)
+            .map(|offset| (*master, offset))
+            .ok_or("replication ID differs from the master's"),
+        Err(why) => Err(why.as_str()),
+    };
+    let (master, offset) = match master {
+        Ok(both) => both,
+        Err(why) => return Lag::unknown(why),
+    };
+    let row = master.followers.iter().find(|follower| probed.is_host(&follower.host));
+    let replica_offset = row.and_then(|row| row.offset).map_or(offset, |confirmed| confirmed.max(offset));
+    let bytes = master.offset.saturating_sub(replica_offset);
+    // Redis does not record the age of changes. Use the time since the last acknowledgement, in whole seconds.
+    let since_ack = row.and_then(|row| row.last_ack_seconds).map(|seconds| seconds * 1000);
+    let delay_ms = if bytes == 0 { Some(0) } else { since_ack };
+    Lag::new(Known::Value(bytes), Known::or_unknown(delay_ms, "not listed by the master"))
+}
+
+/// Returns the name of a replica: its pod, or else its address.
+fn display_name(follower: &ConnectedReplica, probed_pods: &[ProbedPod<'_>]) -> String {
+    let pod = probed_pods.iter().find(|probed| probed.is_host(&follower.host));
+    pod.map_or_else(
+        || crate::engine::answer::one_line(&format!("{}:{}", follower.host, follower.port)),
+        |probed| probed.name().to_owned(),
+    )
+}
+
+/// Describes a master outside the StatefulSet, and the sentinels.
+fn summary(upstream: Option<&str>, probed_pods: &[ProbedPod<'_>]) -> Option<String> {
+    let upstream = upstream.map(|upstream| format!("all replicate from {upstream} outside this StatefulSet"));
+    let parts: Vec<String> = upstream.into_iter().chain(sentinel_summary(probed_pods)).collect();
+    (!parts.is_empty()).then(|| parts.join(", "))
+}
+
+/// Describes the sentinels: "3 sentinels for mymaster, quorum 2".
+fn sentinel_summary(probed_pods: &[ProbedPod<'_>]) -> Option<String> {
+    let sentinels: Vec<_> = probed_pods.iter().filter_map(|probed| probed.sentinel.as_ref()).collect();
+    let monitored: Vec<&MonitoredMaster> =
+        sentinels.iter().filter_map(|sentinel| sentinel.as_ref().ok()).flatten().collect();
+    if sentinels.is_empty() {
+        return None;
+    }
+    let names: BTreeSet<&str> = monitored.iter().map(|monitored| monitored.name.as_str()).collect();
+    let quorums: BTreeSet<u32> = monitored.iter().map(|monitored| monitored.quorum).collect();
+    let quorum = if let [quorum] = Vec::from_iter(quorums)[..] { format!(", quorum {quorum}") } else { String::new() };
+    let masters = if names.is_empty() { "no master".to_owned() } else { few(&Vec::from_iter(names)) };
+    Some(format!("{} for {masters}{quorum}", count(sentinels.len(), "sentinel")))
+}

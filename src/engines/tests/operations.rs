@@ -1,0 +1,65 @@
+//! The arguments of all operations.
+
+use std::collections::BTreeSet;
+
+use crate::engine::operation::Parameter;
+use crate::engines::{argv, operations};
+use crate::plan::Operation;
+
+fn valid(parameter: Parameter) -> &'static str {
+    match parameter {
+        Parameter::Number | Parameter::Json => "1",
+        Parameter::Word | Parameter::Host | Parameter::Text => "a",
+        Parameter::NodeName => "a@a",
+        Parameter::Path => "/a",
+        Parameter::OneOf(words) => words[0],
+        Parameter::Optional(parameter) => valid(*parameter),
+    }
+}
+
+/// Each operation with valid arguments, and their types.
+fn examples() -> impl Iterator<Item = (Operation, Vec<Parameter>)> {
+    operations().flat_map(|all| all.definitions).map(|definition| {
+        let types = [definition.parameters, definition.repeated].concat();
+        (definition.with(&types.iter().copied().map(valid).collect::<Vec<_>>()), types)
+    })
+}
+
+#[test]
+fn every_operation_has_its_own_name_and_builds_a_command() {
+    let mut names = BTreeSet::new();
+    for (operation, _) in examples() {
+        assert_eq!(argv(&operation).err(), None);
+        assert!(names.insert(operation.name.clone()), "{operation}");
+    }
+    assert!(
+        operations()
+            .flat_map(|all| all.pipes)
+            .all(|(from, into)| names.contains(from.name) && names.contains(into.name))
+    );
+}
+
+#[test]
+fn quotes_and_shell_syntax_are_refused_unless_the_argument_is_only_data() {
+    for (operation, types) in examples() {
+        for (at, parameter) in types.into_iter().enumerate() {
+            let is_data = matches!(parameter, Parameter::Text | Parameter::Optional(Parameter::Text));
+            for hostile in ["a'", "a\"", "a;", "$(id)", "a\\", "a&b", "`id`", "--help", "a\nb"] {
+                let mut operation = operation.clone();
+                hostile.clone_into(&mut operation.arguments[at]);
+                let is_one_value = !hostile.starts_with('-') && !hostile.contains('\n');
+                assert_eq!(argv(&operation).is_ok(), is_data && is_one_value, "{operation}");
+            }
+        }
+    }
+}
+
+#[test]
+fn unknown_operations_and_wrong_numbers_of_arguments_are_refused() {
+    let build = |name: &str, arguments: &[&str]| {
+        argv(&Operation { name: name.to_owned(), arguments: arguments.iter().map(|&word| word.into()).collect() })
+    };
+    assert_eq!(build("sh", &["-c", "id"]), Err("there is no operation \"sh\"".to_owned()));
+    assert_eq!(build("redis.promote", &["a"]), Err("redis.promote does not take 1 arguments".to_owned()));
+    assert!(build("redis.change-master", &["a"]).is_err() && build("mysql.set-variables", &["a"]).is_err());
+}

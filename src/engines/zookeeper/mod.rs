@@ -1,0 +1,61 @@
+//! ZooKeeper.
+//!
+//! One probe per pod (`probe.sh`): the response to `srvr`, which every ZooKeeper allows by default, and the server list in its
+//! configuration. With dynamic reconfiguration, the server writes the last committed list there. A removed server keeps following the
+//! leader without a vote, so its own response does not show whether it is a member. `ruok` is no help either: it succeeds without a
+//! quorum. The recordings in `tests/data/zookeeper` are from ZooKeeper 3.9.3.
+
+mod keeper;
+mod removal;
+mod server;
+mod topology;
+
+#[cfg(test)]
+mod tests;
+
+pub(super) use keeper::KEEPER;
+
+use crate::engine::fingerprint::Fingerprint;
+use crate::engine::{AdditionMethod, Engine, FixedSettings, RemovalMethod, Resync};
+
+/// How a workload is recognised as ZooKeeper. Port 2181 alone could also be ClickHouse Keeper.
+const FINGERPRINT: Fingerprint = Fingerprint {
+    labels: &[("app.kubernetes.io/name", Some("zookeeper"))],
+    images: &["zookeeper"],
+    sidecars: &[
+        "exporter",
+        "metrics",
+        "operator",
+        "ui",
+        "web",
+        "navigator",
+        "backup",
+        "init",
+        "client",
+        "exhibitor",
+        "shell",
+    ],
+    ports: &[[2181, 3888], [2181, 2888]],
+    variables: &["ZOO_SERVERS", "ZOO_MY_ID", "ZOO_SERVER_ID", "ZOOKEEPER_SERVER_ID"],
+};
+
+/// The entry in `ENGINES`.
+pub(super) const ENGINE: Engine = Engine {
+    name: "zookeeper",
+    title: "ZooKeeper",
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| vec![server::probe(container)],
+    read: topology::read,
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    leader_transfer_hint: Some(
+        "to change the leader anyway, delete the leader's pod: the other servers elect a new one",
+    ),
+    resync: Resync::Never("a server with an empty volume could elect a leader that lacks committed transactions"),
+    is_verified: true,
+    role_probes: &[server::ID],
+    quorum_ports: &[3888],
+    operations: removal::OPERATIONS,
+    fixed_settings: FixedSettings::JVM,
+    addition: AdditionMethod::by_template_or("reconfig -add"),
+    ..Engine::UNKNOWN
+};
