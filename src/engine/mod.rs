@@ -4,12 +4,15 @@
 
 pub(crate) mod addition;
 pub(crate) mod answer;
+pub(crate) mod condition;
 pub(crate) mod fingerprint;
 pub(crate) mod operation;
 pub(crate) mod peers;
+pub(crate) mod probed;
 pub(crate) mod promotion;
 pub(crate) mod rebuild;
 pub(crate) mod removal;
+pub(crate) mod replication;
 mod restart;
 pub(crate) mod script;
 pub(crate) mod sections;
@@ -62,6 +65,8 @@ pub struct Engine {
 
     /// The commands that its steps run.
     pub(crate) operations: Operations,
+    /// One judge for each type of checks in its steps.
+    pub(crate) conditions: &'static [condition::Judge],
     pub restart: Restart,
     pub addition: AdditionMethod,
     pub(crate) removal: RemovalMethod,
@@ -122,6 +127,7 @@ impl Engine {
         read: |_, pods, _| Topology::unknown(pods.iter().map(|pod| pod.name()), "no engine to query"),
         without_free_text: |_, _| None,
         operations: Operations::NONE,
+        conditions: &[],
         restart: Restart::PLAIN,
         addition: AdditionMethod::BY_TEMPLATE,
         removal: RemovalMethod::Manual("remove it with the engine's own commands first"),
@@ -181,7 +187,7 @@ impl Engine {
         let mut planned = match &self.removal {
             RemovalMethod::Manual(hint) => removal::require_removed(answers, request, hint),
             RemovalMethod::Voter(voter) => voter.plan(answers, request),
-            RemovalMethod::Steps(plan, _) => plan(answers, request),
+            RemovalMethod::Steps(plan) => plan(answers, request),
         };
         for objection in removal::check_other_server(answers, request) {
             if planned.objections.iter().all(|own| own.rule != objection.rule) {
@@ -193,12 +199,12 @@ impl Engine {
 
     /// Evaluates one of the engine's own checks.
     pub fn judge(&self, check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-        let of_promotion = self.promoter.as_ref().and_then(|promoter| (promoter.judge)(check, answers));
-        of_promotion.unwrap_or_else(|| match &self.removal {
-            RemovalMethod::Manual(_) => removal::no_checks(check, answers),
+        let verdict = match &self.removal {
             RemovalMethod::Voter(voter) => voter.judge(check, answers),
-            RemovalMethod::Steps(_, judge) => judge(check, answers),
-        })
+            RemovalMethod::Manual(_) | RemovalMethod::Steps(_) => None,
+        };
+        let verdict = verdict.or_else(|| self.conditions.iter().find_map(|judge| judge(check, answers)));
+        verdict.unwrap_or_else(|| Verdict::broken(format!("{} has no check named {}", self.title, check.code)))
     }
 
     /// Plans the promotion of a member, and returns the reasons against this candidate.

@@ -1,7 +1,7 @@
 //! Clusters without a primary whose members are queried one by one: the state and the blockers of each.
 
-use std::collections::BTreeSet;
-
+use super::answer::common_value;
+use super::probed::{ProbedPod, ProbedPods};
 use crate::model::{
     Code, Finding, Known, Member, Objection, Part, Pod, ProbeOutput, Role, Rule, Sessions, Severity, Topology,
 };
@@ -46,8 +46,12 @@ impl Peer {
 }
 
 /// Builds the topology from the state of each member.
-pub(crate) fn topology(pods: &[&Pod], read: impl Fn(&Pod) -> Result<Peer, String>) -> Topology {
-    let members: Vec<(&Pod, Result<Peer, String>)> = pods.iter().map(|pod| (*pod, read(pod))).collect();
+pub(crate) fn topology<'a, S, D>(
+    probed_pods: &ProbedPods<'a, S, D>,
+    read: impl Fn(&ProbedPod<'a, S, D>) -> Result<Peer, String>,
+) -> Topology {
+    let members: Vec<(&Pod, Result<Peer, String>)> =
+        probed_pods.iter().map(|probed| (probed.pod, read(probed))).collect();
     let known = || members.iter().filter_map(|(pod, member)| Some((*pod, member.as_ref().ok()?)));
     Topology {
         version: version(&members),
@@ -110,10 +114,5 @@ fn version(members: &[(&Pod, Result<Peer, String>)]) -> Known<String> {
     let version_of =
         |peer: &Result<Peer, String>| peer.as_ref().map_or_else(Known::unknown, |peer| peer.version.clone());
     let versions: Vec<Known<String>> = members.iter().map(|(_, peer)| version_of(peer)).collect();
-    let distinct: BTreeSet<&str> = versions.iter().filter_map(Known::value).map(String::as_str).collect();
-    match distinct.into_iter().collect::<Vec<_>>().as_slice() {
-        [] => Known::unknown(versions.iter().find_map(Known::why).unwrap_or("no pods")),
-        [peer] => Known::Value((*peer).to_owned()),
-        several => Known::unknown(format!("members differ: {}", several.join(", "))),
-    }
+    common_value(versions.iter().filter_map(Known::value).map(String::as_str), versions.iter().find_map(Known::why))
 }

@@ -1,9 +1,9 @@
 //! The request for a switchover or failover, and the steps that an engine returns for it.
 
 use super::ProbeAnswers;
-use crate::model::{ContainerName, Known, Objection, Pod, PodName, Probe, Rule, Verdict, Workload};
+use crate::model::{ContainerName, Known, Objection, Pod, PodName, Probe, Rule, Workload};
 use crate::phrase::{command, kubectl};
-use crate::plan::{Check, Effect, EngineCheck, ObjectRef, Operation, Process, Step, Timeout, Undo};
+use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Operation, Process, Step, Timeout, Undo};
 
 /// An engine's functions for switchover and failover.
 pub struct Promoter {
@@ -11,8 +11,6 @@ pub struct Promoter {
     pub default_port: u16,
     /// See [`Engine::promotion`](super::Engine::promotion).
     pub(crate) plan: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Promotion,
-    /// Evaluates a check; `None` if it is not one of a promotion.
-    pub(crate) judge: fn(&EngineCheck, &ProbeAnswers<'_>) -> Option<Verdict>,
     /// Returns the probe for data that exists only on the old primary: a read-only command in its container. `None` if no command can run
     /// there, or if there cannot be such data.
     pub measure_data_loss: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Option<Probe>,
@@ -63,7 +61,6 @@ impl Promoter {
         Self {
             plan,
             default_port,
-            judge: |_, _| None,
             measure_data_loss: |_, _| None,
             repair: |_, _| None,
             disconnect_clients: || None,
@@ -86,6 +83,11 @@ pub struct MemberServer {
 }
 
 impl MemberServer {
+    /// A container in which commands run, and to which no member has to connect.
+    pub(crate) fn in_container(pod: &Pod, container: ContainerName) -> Self {
+        Self { pod: ObjectRef::of(&pod.meta), container, host: None }
+    }
+
     /// The hint for replicas that do not replicate from this primary.
     pub(crate) fn repair_hint(&self) -> String {
         format!("`{}` makes all members replicate from it", command("promote --to {}", &[&self.pod.name]))
@@ -240,6 +242,12 @@ pub struct DataLoss {
     pub estimate: Option<String>,
 }
 
+impl DataLoss {
+    pub(crate) fn unknown(why: String) -> Self {
+        Self { bytes: Known::unknown(&why), transactions: Known::Unknown(why), estimate: None }
+    }
+}
+
 /// How the volumes of the failed primary are prepared before it may start again as a replica.
 #[derive(Clone, Debug)]
 pub struct Rejoin {
@@ -300,15 +308,6 @@ pub struct RepairRequest<'a> {
 }
 
 impl RepairRequest<'_> {
-    /// Reads the states of the primary and of the replicas.
-    pub(crate) fn read_all<T>(
-        &self,
-        read: impl Fn(&MemberServer) -> Option<T>,
-    ) -> Option<(T, Vec<(&MemberServer, T)>)> {
-        let replicas = self.replicas.iter().map(|member| Some((member, read(member)?)));
-        Some((read(&self.primary)?, replicas.collect::<Option<_>>()?))
-    }
-
     /// Refuses a promotion while a member is configured to replicate from a server outside the StatefulSet, or from a member that was
     /// scaled away: that server may be the primary.
     pub(crate) fn check_upstream(
@@ -335,54 +334,6 @@ impl RepairRequest<'_> {
             }
             None => objection.hint("an address may be that of a member's former pod").under(Rule::UpstreamUnknown),
         })
-    }
-}
-
-/// The members of a switchover and their reported states.
-pub(crate) struct MemberAnswers<'a, T> {
-    /// The old primary.
-    pub(crate) from: &'a MemberServer,
-    /// Its state.
-    pub(crate) primary: T,
-    /// The state of the candidate.
-    pub(crate) candidate: T,
-    /// The other members and their states.
-    pub(crate) siblings: Vec<(&'a MemberServer, T)>,
-}
-
-impl PromotionRequest<'_> {
-    /// Returns the old primary of a switchover.
-    ///
-    /// # Errors
-    /// If it does not respond.
-    pub(crate) fn healthy_primary(&self) -> Result<&MemberServer, Objection> {
-        match &self.old_primary {
-            OldPrimary::Healthy(member) => Ok(member),
-            OldPrimary::Failed(failed) => {
-                let measured = format!("{} does not respond", failed.pod);
-                Err(Rule::NoPrimary.unknown(measured))
-            }
-        }
-    }
-
-    /// Reads the state of every member; `read` returns the reason if that is impossible.
-    ///
-    /// # Errors
-    /// If a member did not respond.
-    pub(crate) fn read_all<T>(
-        &self,
-        read: impl Fn(&MemberServer) -> Result<T, String>,
-    ) -> Result<MemberAnswers<'_, T>, Objection> {
-        let read = |member: &MemberServer| {
-            read(member).map_err(|why| {
-                let measured = format!("{} does not respond: {why}", member.pod.name);
-                Rule::Unresponsive.unknown(measured)
-            })
-        };
-        let from = self.healthy_primary()?;
-        let (primary, candidate) = (read(from)?, read(&self.candidate)?);
-        let siblings = self.siblings.iter().map(|member| Ok((member, read(member)?))).collect::<Result<_, _>>()?;
-        Ok(MemberAnswers { from, primary, candidate, siblings })
     }
 }
 
@@ -431,6 +382,10 @@ pub struct Promotion {
 }
 
 impl Promotion {
+    pub(crate) fn refused(objections: Vec<Objection>) -> Self {
+        Self { objections, ..Self::default() }
+    }
+
     /// Builds the steps, unless an objection cannot be overridden: they may need a value that is missing then.
     pub(crate) fn unless_refused(objections: Vec<Objection>, plan: impl FnOnce() -> Self) -> Self {
         let can_override = objections.iter().all(|objection| objection.can_be_overridden());
@@ -444,6 +399,17 @@ impl Promotion {
             Some(description) => objection.hint(description),
             None => objection,
         };
-        Self { objections: vec![objection], ..Self::default() }
+        Self::refused(vec![objection])
     }
+}
+
+/// A step without preconditions.
+pub(crate) fn step(
+    effect: Effect,
+    applied_when: AppliedWhen,
+    ensures: Vec<Check>,
+    undo: Undo,
+    timeout: Timeout,
+) -> Step {
+    Step { applied_when, ensures, ..Step::idempotent(effect, undo, timeout) }
 }

@@ -1,12 +1,16 @@
 //! Removal of a member: the types and checks that engines share.
 
+use super::MemberServer;
+use super::condition::{Condition, WithId};
+use super::operation::Definition;
+use super::probed::{self, ProbedPods};
 use super::voting_group::VoterRemoval;
 use crate::model::{
     self, ContainerName, Known, Measure, Objection, ObjectionKind, Pod, PodName, ProbeOutput, Rule, Topology, Verdict,
     Workload,
 };
 use crate::phrase::count;
-use crate::plan::{Check, EngineCheck, ObjectRef, Step};
+use crate::plan::{AppliedWhen, Check, Effect, Operation, Step, Undo};
 
 /// The output of the probes, as text and parsed.
 pub struct ProbeAnswers<'a> {
@@ -18,15 +22,10 @@ pub struct ProbeAnswers<'a> {
     pub topology: &'a Topology,
 }
 
-impl ProbeAnswers<'_> {
-    /// Returns the first usable result from the pods that `include` selects. The pod to be removed is usually skipped: its view may be stale.
-    pub(crate) fn first_answer<T>(
-        &self,
-        include: impl Fn(&Pod) -> bool,
-        read: impl Fn(&Pod) -> Result<T, String>,
-    ) -> Result<T, String> {
-        let results = self.pods.iter().filter(|pod| include(pod)).map(|pod| read(pod));
-        results.reduce(Result::or).unwrap_or_else(|| Err("there is no other pod to query".to_owned()))
+impl<'a> ProbeAnswers<'a> {
+    /// See [`probed::parse`].
+    pub(crate) fn parse<S>(&self, read: impl Fn(&[&'a ProbeOutput], &Pod) -> Result<S, String>) -> ProbedPods<'a, S> {
+        probed::parse(self.pods, self.outputs, read)
     }
 }
 
@@ -36,8 +35,8 @@ pub(crate) enum RemovalMethod {
     Manual(&'static str),
     /// One command removes it from the voters, after its pod is deleted.
     Voter(VoterRemoval),
-    /// One function plans the steps, and the other evaluates their checks.
-    Steps(fn(&ProbeAnswers<'_>, &RemovalRequest<'_>) -> Removal, fn(&EngineCheck, &ProbeAnswers<'_>) -> Verdict),
+    /// This function plans the steps.
+    Steps(fn(&ProbeAnswers<'_>, &RemovalRequest<'_>) -> Removal),
 }
 
 /// The removal of a member.
@@ -57,7 +56,7 @@ impl RemovalRequest<'_> {
     /// Refuses the removal because the member's state in the cluster is unknown.
     pub fn refuse_unknown(&self, why: &str, rule: &str) -> Removal {
         let measured = format!("the state of {} in the cluster is unknown ({why})", self.name);
-        Removal { objections: vec![Rule::NotRead.unknown(measured).limit(rule)], ..Removal::default() }
+        Removal::refused(vec![Rule::NotRead.unknown(measured).limit(rule)])
     }
 
     /// Whether a pod remains. Several may be removed, one after another.
@@ -71,15 +70,60 @@ impl RemovalRequest<'_> {
     }
 
     /// Returns any remaining pod in which a command can run.
-    pub fn any_remaining_pod(&self) -> Option<(ObjectRef, ContainerName)> {
-        self.remaining.iter().find_map(|(pod, _)| self.exec_target(&pod.name()))
+    pub(crate) fn any_remaining_server(&self) -> Option<MemberServer> {
+        self.remaining.iter().find_map(|(pod, _)| self.remaining_server(&pod.name()))
     }
 
-    /// Returns a remaining pod with its container, if a command can run in it.
-    pub fn exec_target(&self, pod: &PodName) -> Option<(ObjectRef, ContainerName)> {
+    /// Returns a remaining pod, if a command can run in it.
+    pub(crate) fn remaining_server(&self, pod: &PodName) -> Option<MemberServer> {
         let (pod, container) = self.remaining.iter().find(|(one, _)| one.meta.name == pod.0)?;
-        Some((ObjectRef::of(&pod.meta), container.clone()?))
+        Some(MemberServer::in_container(pod, container.clone()?))
     }
+
+    /// Returns the pod to be removed, if a command can run in it.
+    pub(crate) fn own_server(&self, pod: &Pod) -> Option<MemberServer> {
+        Some(MemberServer::in_container(pod, self.container.clone()?))
+    }
+
+    /// Prepares the removal of the member with this ID through any remaining pod.
+    pub(crate) fn admin(&self, id: &str) -> Option<ClusterAdmin<'_>> {
+        Some(ClusterAdmin { via: self.any_remaining_server()?, name: self.name.as_str(), id: id.to_owned() })
+    }
+
+    /// Makes a step start only while the member is still safe to remove.
+    pub(crate) fn when_safe(&self, mut step: Step) -> Step {
+        step.requires.push(Check::SafeToRemove { pod: self.name.clone() });
+        step
+    }
+}
+
+/// Takes a member out of its cluster with commands in a remaining pod.
+pub(crate) struct ClusterAdmin<'a> {
+    pub(crate) via: MemberServer,
+    /// The pod to be removed.
+    pub(crate) name: &'a str,
+    /// What the cluster calls its member.
+    pub(crate) id: String,
+}
+
+impl ClusterAdmin<'_> {
+    /// Builds a check of the member; `predicate` follows the name of its pod.
+    pub(crate) fn check<C>(&self, condition: C, predicate: &str) -> Check
+    where
+        WithId<C>: Condition,
+    {
+        WithId::new(&self.id, condition).of(self.name, format!("{} {predicate}", self.name))
+    }
+
+    /// Builds an operation whose first argument is the member.
+    pub(crate) fn operation(&self, definition: &Definition, more: &[&str]) -> Operation {
+        definition.with(&[&[self.id.as_str()], more].concat())
+    }
+}
+
+/// An undo that is done when `done` holds, like [`Step::observed`].
+pub(crate) fn observed_undo(effect: Effect, done: Check) -> Undo {
+    Undo::by(effect, AppliedWhen::Observed(done.clone()), vec![done])
 }
 
 /// An engine's part of a removal plan.
@@ -134,15 +178,7 @@ pub(crate) fn require_removed(answers: &ProbeAnswers<'_>, request: &RemovalReque
             (ObjectionKind::Unknown, format!("it is unknown whether {name} is still part of its cluster ({why})"))
         }
     };
-    Removal {
-        objections: vec![Rule::StillMember.objection(kind, measured).limit(rule).hint(hint)],
-        ..Removal::default()
-    }
-}
-
-/// The verdict on a check that the engine does not have.
-pub(crate) fn no_checks(check: &EngineCheck, _answers: &ProbeAnswers<'_>) -> Verdict {
-    Verdict::broken(format!("there is no check named {}", check.code))
+    Removal::refused(vec![Rule::StillMember.objection(kind, measured).limit(rule).hint(hint)])
 }
 
 /// The reason why a member cannot start with empty volumes.
@@ -231,6 +267,10 @@ pub(crate) fn none_remaining(left: usize, noun: &str, state: &str) -> Verdict {
 }
 
 impl Removal {
+    pub(crate) fn refused(objections: Vec<Objection>) -> Self {
+        Self { objections, ..Self::default() }
+    }
+
     /// Creates a removal whose only step takes the member out of its cluster. Its result is checked again before the pod and the PVCs are
     /// deleted: another user may add the member again in the meantime.
     pub(crate) fn in_one_step(step: Option<Step>, objections: Vec<Objection>) -> Self {
@@ -247,7 +287,7 @@ impl Removal {
                 "a member must be removed from its cluster before its pod is deleted, or quorum and data can be lost",
             )
             .hint("override this only if its members have neither votes nor data that the others need");
-        Self { objections: vec![objection], ..Self::default() }
+        Self::refused(vec![objection])
     }
 }
 

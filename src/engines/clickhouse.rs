@@ -11,7 +11,7 @@ use crate::engine::fingerprint::Fingerprint;
 use crate::engine::peers::{self, Peer};
 use crate::engine::script::single_probe;
 use crate::engine::sections::Sections;
-use crate::engine::{Engine, RemovalMethod, Resync};
+use crate::engine::{Engine, RemovalMethod, Resync, probed};
 use crate::model::{Known, Needs, Objection, Part, PartCopy, Pod, ProbeOutput, Rule, Topology};
 use crate::phrase::{count, few};
 
@@ -106,7 +106,7 @@ impl Table {
     }
 
     /// The table with its active replicas; `lagging` are the incomplete ones of all servers.
-    fn part(&self, pod: &Pod, lagging: &[Self]) -> Part {
+    fn part(&self, pod: &Pod, lagging: &[&Self]) -> Part {
         let active = number(&self.active_replicas).and_then(|active| usize::try_from(active).ok()).unwrap_or(0);
         let incomplete = lagging.iter().filter(|other| other.zookeeper_path == self.zookeeper_path).count();
         let others = active.saturating_sub(incomplete + usize::from(!self.is_lagging()));
@@ -133,40 +133,53 @@ fn count_local_tables(sections: &Sections<'_>) -> Result<usize, String> {
     sections.text("local")?.trim().parse().map_err(|_| "unexpected output".to_owned())
 }
 
-fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let tables_of = |pod: &&Pod| parse_tables(&Sections::read(outputs, pod, ID).ok()?).ok();
-    let lagging: Vec<Table> = pods.iter().filter_map(tables_of).flatten().filter(Table::is_lagging).collect();
-    peers::topology(pods, |pod| {
+/// The state of one server.
+struct Server {
+    version: String,
+    tables: Result<Vec<Table>, String>,
+    local_tables: Result<usize, String>,
+    connections: Option<u32>,
+}
+
+impl Server {
+    fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
         let sections = Sections::read(outputs, pod, ID)?;
         let version = sections.text("version")?.trim();
         if !version.starts_with(|letter: char| letter.is_ascii_digit()) {
             return Err("unexpected output: no version".to_owned());
         }
-        let (tables, local) = (parse_tables(&sections), count_local_tables(&sections));
-        let is_empty = tables.as_ref().map_err(Clone::clone).and_then(|tables| Ok(local.clone()? + tables.len() == 0));
-        let connections = sections.text("connections").ok().and_then(|text| text.trim().parse::<u32>().ok());
+        Ok(Self {
+            version: one_line(version),
+            tables: parse_tables(&sections),
+            local_tables: count_local_tables(&sections),
+            connections: sections.text("connections").ok().and_then(|text| text.trim().parse().ok()),
+        })
+    }
+}
+
+fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
+    let probed_pods = probed::parse(pods, outputs, Server::read);
+    let all_tables = probed_pods.servers().flat_map(|server| server.tables.iter().flatten());
+    let lagging: Vec<&Table> = all_tables.filter(|table| table.is_lagging()).collect();
+    peers::topology(&probed_pods, |probed| {
+        let Server { version, tables, local_tables, connections } = probed.answer()?;
+        let is_empty = tables.as_ref().and_then(|tables| Ok(local_tables.as_ref()? + tables.len() == 0));
+        let writable = tables.iter().flatten().filter(|table| table.is_writable());
         Ok(Peer {
-            name: pod.meta.name.clone(),
-            serves: true,
-            shown_as: None,
             share: tables.as_ref().ok().map(|tables| count(tables.len(), "replicated table")),
             // The connection of the probe is not counted.
             connections: Known::or_unknown(connections.map(|all| all.saturating_sub(1)), "not counted"),
-            version: Known::Value(one_line(version)),
-            parts: tables
-                .iter()
-                .flatten()
-                .filter(|table| table.is_writable())
-                .map(|table| table.part(pod, &lagging))
-                .collect(),
-            is_removed: is_empty.map_or_else(Known::Unknown, Known::Value),
-            objections: objections(tables, local),
+            version: Known::Value(version.clone()),
+            parts: writable.map(|table| table.part(probed.pod, &lagging)).collect(),
+            is_removed: is_empty.map_or_else(Known::unknown, Known::Value),
+            objections: objections(tables, local_tables),
+            ..Peer::named(probed.name().to_owned())
         })
     })
 }
 
 /// Objects to tables that are not replicated, or whose other replicas are unknown.
-fn objections(tables: Result<Vec<Table>, String>, local: Result<usize, String>) -> Vec<Objection> {
+fn objections(tables: &Result<Vec<Table>, String>, local: &Result<usize, String>) -> Vec<Objection> {
     let mut found = Vec::new();
     match tables {
         Ok(tables) => {
@@ -178,10 +191,9 @@ fn objections(tables: Result<Vec<Table>, String>, local: Result<usize, String>) 
     }
     match local {
         Ok(0) => {}
-        Ok(number_local) => {
+        &Ok(number_local) => {
             found.push(
-                Rule::LastCopy
-                    .for_now(Known::Value(format!("{} on this server", count(number_local, "unreplicated table")))),
+                Rule::LastCopy.transient(format!("{} on this server", count(number_local, "unreplicated table"))),
             );
         }
         Err(why) => {

@@ -7,7 +7,7 @@ use crate::engine::fingerprint::Fingerprint;
 use crate::engine::peers::{self, Peer};
 use crate::engine::script::single_probe;
 use crate::engine::sections::Sections;
-use crate::engine::{AdditionMethod, Engine, Joining, RemovalMethod, Resync};
+use crate::engine::{AdditionMethod, Engine, Joining, RemovalMethod, Resync, probed};
 use crate::model::{Known, Objection, Pod, ProbeOutput, Rule, Topology};
 
 /// How a workload is recognised as MinIO.
@@ -67,8 +67,9 @@ fn fixed_pool() -> Objection {
 }
 
 fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    peers::topology(pods, |pod| {
-        let sections = Sections::read(outputs, pod, ID)?;
+    let probed_pods = probed::parse(pods, outputs, |outputs, pod| Sections::read(outputs, pod, ID));
+    peers::topology(&probed_pods, |probed| {
+        let sections = probed.answer()?;
         let code = |section| sections.text(section).map(str::trim);
         let serves = match (code("live")?, code("cluster")?) {
             ("200", "200") => true,
@@ -81,7 +82,7 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
             shown_as: (!serves).then(|| "no write quorum".to_owned()),
             version: Known::or_unknown(version.map(crate::engine::answer::one_line), "not reported"),
             objections: objections(code("maintenance")),
-            ..Peer::named(pod.meta.name.clone())
+            ..Peer::named(probed.name().to_owned())
         })
     })
 }

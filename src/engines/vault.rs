@@ -5,10 +5,11 @@
 
 use serde::Deserialize;
 
-use crate::engine::answer::{common_value, one_line};
+use crate::engine::answer::one_line;
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::operation::Parameter::Text;
 use crate::engine::operation::operations;
+use crate::engine::probed::{self, ProbedPod, ProbedPods};
 use crate::engine::script::{change_argv, single_probe};
 use crate::engine::sections::Sections;
 use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VoterRemoval, VotingGroup, VotingMember, host};
@@ -62,7 +63,7 @@ pub(super) const ENGINE: Engine = Engine {
     read,
     // An active server steps down by itself when it is stopped.
     removal: RemovalMethod::Voter(VoterRemoval {
-        read: |pods, outputs| voting_group(pods, &read_all(pods, outputs)),
+        read: |pods, outputs| voting_group(&probed::parse(pods, outputs, Answer::read)),
         command_name: "raft remove-peer",
         command: |member| REMOVE_PEER.with(&[&member.id]),
         stale_volume_reason: Some("a removed peer can rejoin only with an empty volume"),
@@ -143,8 +144,8 @@ struct Answer {
     peers: Result<Peers, String>,
 }
 
-fn read_all(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Vec<Result<Answer, String>> {
-    let read = |pod: &&Pod| {
+impl Answer {
+    fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
         let sections = Sections::read(outputs, pod, ID)?;
         let status: Status = sections.json("status")?;
         let program = if sections.text("program").is_ok_and(|name| name.trim() == "bao") { "bao" } else { "vault" };
@@ -159,20 +160,16 @@ fn read_all(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Vec<Result<Answer, Strin
         } else {
             sections.json("peers")
         };
-        Ok(Answer { program, status, peers })
-    };
-    pods.iter().map(read).collect()
+        Ok(Self { program, status, peers })
+    }
 }
 
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let answers = read_all(pods, outputs);
-    let known = || answers.iter().filter_map(|one| one.as_ref().ok());
-    let probe_error = answers.iter().find_map(|one| one.as_ref().err()).map(String::as_str);
-    let version =
-        common_value(known().map(|one| one.status.version.as_str()), probe_error).map(|version| one_line(&version));
-    let mut topology = voting_group(pods, &answers).topology(workload, version);
-    topology.title = known().any(|one| one.program == "bao").then(|| "OpenBao".to_owned());
-    for (member, answer) in topology.members.iter_mut().zip(&answers) {
+    let probed_pods = probed::parse(pods, outputs, Answer::read);
+    let version = probed_pods.version(|one| &one.status.version).map(|version| one_line(&version));
+    let mut topology = voting_group(&probed_pods).topology(workload, version);
+    topology.title = probed_pods.servers().any(|one| one.program == "bao").then(|| "OpenBao".to_owned());
+    for (member, ProbedPod { server: answer, .. }) in topology.members.iter_mut().zip(&probed_pods) {
         member.system_id = answer
             .as_ref()
             .ok()
@@ -197,19 +194,17 @@ fn sealed_finding(workload: &Workload, pod: &str, program: &str) -> Finding {
         .next(kubectl("exec -it -n {} {} -- {} operator unseal", &[&workload.meta.namespace, &pod, &program]))
 }
 
-fn voting_group<'a>(pods: &[&'a Pod], answers: &[Result<Answer, String>]) -> VotingGroup<'a> {
-    let report = |(pod, answer): (&&'a Pod, &Result<Answer, String>)| MemberReport {
-        pod,
+fn voting_group<'a>(probed_pods: &ProbedPods<'a, Answer>) -> VotingGroup<'a> {
+    let report = |probed: &ProbedPod<'a, Answer>| MemberReport {
+        pod: probed.pod,
         id: None,
-        role: answer.as_ref().map(|answer| answer.status.role()).map_err(Clone::clone),
+        role: probed.answer().map(|answer| answer.status.role()),
     };
-    let mut lists = answers.iter().map(|answer| {
-        answer.as_ref().map_err(Clone::clone).and_then(|answer| answer.peers.as_ref().map_err(Clone::clone))
-    });
+    let mut lists = probed_pods.iter().map(|probed| probed.answer()?.peers.as_ref().map_err(Clone::clone));
     let probe_error = lists.clone().find_map(Result::err).unwrap_or_else(|| "no pods".to_owned());
     let listed = lists.find_map(Result::ok).map(|peers| peers.data.config.servers.iter().map(voting_member).collect());
     VotingGroup {
-        reports: pods.iter().zip(answers).map(report).collect(),
+        reports: probed_pods.iter().map(report).collect(),
         members: Known::or_unknown(listed, &probe_error),
         role_names: &ROLE_NAMES,
     }
@@ -305,10 +300,10 @@ mod tests {
     fn a_peer_is_removed_after_its_pod_is_deleted() {
         let outputs = answers(&["active", "standby", "standby"]);
         let plan = removal(&ENGINE, &pods(), &outputs, "vault-2", &["vault-0", "vault-1"]);
-        let too_small = "quorum: 2 members would remain (at least 3 members must remain to survive the loss of one)";
+        let too_small = "tolerance: 2 members would remain (at least 3 members must remain to survive the loss of one)";
         assert_eq!((objection_texts(&plan), plan.before.len()), (vec![too_small.to_owned()], 0));
         let Effect::Command { pod, operation, .. } = &plan.after[0].effect else { panic!("a command") };
-        let argv = crate::engine::argv(operation).unwrap();
+        let argv = crate::engines::argv(operation).unwrap();
         assert_eq!((pod.name.as_str(), argv[4..].join(" ")), ("vault-0", "vault-2".to_owned()));
         let Check::Engine(left) = &plan.after[0].ensures[0] else { panic!("a check") };
         assert!(judge(&ENGINE, &pods(), &outputs, left).is(ObjectionKind::Transient));
@@ -322,7 +317,7 @@ mod tests {
         let plan = removal(&ENGINE, &pods(), &outputs, "vault-2", &["vault-0", "vault-1"]);
         let objections = objection_texts(&plan);
         assert!(
-            objections.iter().any(|why| why.starts_with("quorum: the vote of vault-2 is unknown")),
+            objections.iter().any(|why| why.starts_with("quorumKept: the vote of vault-2 is unknown")),
             "{objections:?}"
         );
     }

@@ -275,13 +275,13 @@ impl<'a> VotingGroup<'a> {
         let responding = self.reports.iter().filter(|report| report.role.is_ok());
         let judge = |report: &MemberReport<'_>| match self.membership(report) {
             Known::Unknown(_) if report.role == Ok(RaftRole::NoLeader) => {
-                Some(Rule::Quorum.transient("it has no leader".to_owned()))
+                Some(Rule::Quorum.transient("it has no leader"))
             }
             Known::Unknown(why) => Some(Rule::Quorum.unknown(format!("its vote is unknown ({why})"))),
             Known::Value(Membership::Listed(_)) => self.several_leaders().map(|why| Rule::Clusters.transient(why)),
             Known::Value(Membership::Removed) => None,
             Known::Value(Membership::OtherCluster) => {
-                Some(Rule::Clusters.transient("it is not in the cluster of the other members".to_owned()))
+                Some(Rule::Clusters.transient("it is not in the cluster of the other members"))
             }
         };
         responding.filter_map(|report| Some(judge(report)?.about(report.pod.name()))).collect()

@@ -1,10 +1,14 @@
 //! The removal of a member whose vote counts until another member removes it from the cluster, after its pod is deleted.
 
+use serde::{Deserialize, Serialize};
+
 use super::{VotingGroup, VotingMember};
+use crate::engine::condition::{self, WithId};
+use crate::engine::removal::holds_if;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Pod, ProbeOutput, Rule, Verdict};
 use crate::phrase::count;
-use crate::plan::{Check, Effect, EngineCheck, Operation, Step, Timeout, Undo, When};
+use crate::plan::{EngineCheck, Operation, Step, Timeout, Undo, When};
 
 /// Removing a member whose pod is deleted takes no time.
 const TIMEOUT: Timeout = Timeout::seconds(60);
@@ -37,27 +41,32 @@ impl VoterRemoval {
             Rule::QuorumKept.permanent(format!("{} would remain", count(left, "server"))).limit(rule)
         }));
         let member = group.report(&request.name).and_then(|own| group.member_of(own.pod));
-        let after = member.zip(request.any_remaining_pod()).map(|(member, (pod, container))| {
+        let after = member.zip(request.any_remaining_server()).map(|(member, via)| {
             let name = request.name.as_str();
-            let params = [("pod", name), ("id", &member.id)];
-            let removed = EngineCheck::new("removed", &params, format!("{name} is no longer in the member list"));
+            let description = format!("{name} is no longer in the member list");
+            let removed = condition::to_check(&WithId::new(&member.id, VoterCheck::Removed), name, description);
             let description = format!("remove {name} from the member list ({})", self.command_name);
-            let effect = Effect::Command { pod, container, description, operation: (self.command)(member) };
-            Step { when: When::UnlessApplied, ..Step::observed(effect, Check::Engine(removed), undo, TIMEOUT) }
+            let effect = via.command(description, (self.command)(member));
+            Step { when: When::UnlessApplied, ..Step::observed(effect, removed, undo, TIMEOUT) }
         });
         Removal { objections, after: after.into_iter().collect(), stale_volume_reason, ..Removal::default() }
     }
 
-    /// Evaluates whether a member was removed from the list.
-    pub(crate) fn judge(&self, check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-        let group = (self.read)(answers.pods, answers.outputs);
-        let Some(members) = group.members.value() else { return Verdict::unknown("no server returns the member list") };
-        match check.code.as_str() {
-            "removed" if members.iter().any(|member| member.id == check.param("id")) => {
-                Verdict::not_yet(format!("{} is still in the member list", check.param("pod")))
+    /// Judges the check of [`Self::plan`]; `None` for any other.
+    pub(crate) fn judge(&self, check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Option<Verdict> {
+        let (WithId { id, condition: VoterCheck::Removed }, pod) = condition::parse(check)?;
+        Some(match (self.read)(answers.pods, answers.outputs).members.value() {
+            None => Verdict::unknown("no server returns the member list"),
+            Some(members) => {
+                holds_if(members.iter().all(|member| member.id != id), || format!("{pod} is still in the member list"))
             }
-            "removed" => Verdict::Holds,
-            other => Verdict::broken(format!("there is no check named {other}")),
-        }
+        })
     }
+}
+
+/// It is no [`Condition`](condition::Condition), because its judge depends on the engine.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+enum VoterCheck {
+    Removed,
 }

@@ -2,13 +2,13 @@
 
 use super::description::Replication;
 use super::ring::{Liveness, Phase};
-use super::topology::{ProbedPod, RingMember, RingView};
+use super::topology::{ProbedPod, ProbedPods, RingMember, RingView};
 use crate::engine::addition::restarting_non_members;
 use crate::model::{Code, Finding, Known, Severity, Workload};
 use crate::phrase::{agree, few};
 
 /// Returns all findings of the ring.
-pub(super) fn collect(workload: &Workload, probed_pods: &[ProbedPod<'_>], view: &RingView<'_>) -> Vec<Finding> {
+pub(super) fn collect(workload: &Workload, probed_pods: &ProbedPods<'_>, view: &RingView<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     for member in view.members.values() {
         found.extend(member_down(probed_pods, member));
@@ -45,7 +45,7 @@ fn workload_finding(severity: Severity, code: Code, workload: &Workload, message
 }
 
 /// A pod whose node is down for others. Members without a pod are reported separately.
-fn member_down(probed_pods: &[ProbedPod<'_>], member: &RingMember<'_>) -> Option<Finding> {
+fn member_down(probed_pods: &ProbedPods<'_>, member: &RingMember<'_>) -> Option<Finding> {
     // A drained node has its own finding.
     let probed = probed_pods
         .get(member.pod?)
@@ -68,7 +68,7 @@ fn format_reporters(pods: &[&str]) -> String {
     format!("{} {}", few(pods), agree(pods.len(), "reports it"))
 }
 
-fn membership_change(workload: &Workload, probed_pods: &[ProbedPod<'_>], member: &RingMember<'_>) -> Option<Finding> {
+fn membership_change(workload: &Workload, probed_pods: &ProbedPods<'_>, member: &RingMember<'_>) -> Option<Finding> {
     let activity = match member.node.phase {
         Phase::Normal => return None,
         Phase::Leaving => "is leaving the ring",
@@ -76,7 +76,7 @@ fn membership_change(workload: &Workload, probed_pods: &[ProbedPod<'_>], member:
         Phase::Moving => "is moving in the ring",
     };
     let probed = member.pod.and_then(|at| probed_pods.get(at));
-    let progress = probed.and_then(|probed| probed.netstats.value()?.progress());
+    let progress = probed.and_then(|probed| probed.details.netstats.value()?.progress());
     let progress = progress.map(|progress| format!(", {progress}")).unwrap_or_default();
     let predicate = format!("{activity} ({}){progress}", member.state());
     let why = "do not add or remove nodes, and run no cleanup, until it finishes";
@@ -90,7 +90,7 @@ fn membership_change(workload: &Workload, probed_pods: &[ProbedPod<'_>], member:
 
 /// A node that runs but does not serve clients.
 fn check_serving(probed: &ProbedPod<'_>) -> Option<Finding> {
-    let mode = probed.netstats.value()?.mode.as_str();
+    let mode = probed.details.netstats.value()?.mode.as_str();
     let (predicate, why) = match mode {
         "DECOMMISSIONED" => (
             "is decommissioned: it runs but is not in the ring",
@@ -103,7 +103,7 @@ fn check_serving(probed: &ProbedPod<'_>) -> Option<Finding> {
             "failed to decommission (DECOMMISSION_FAILED)",
             "it is still a member; data that it has streamed so far is on two nodes",
         ),
-        _ if probed.info.value().is_some_and(|info| info.native_transport_active == Some(false))
+        _ if probed.details.info.value().is_some_and(|info| info.native_transport_active == Some(false))
             && mode == "NORMAL" =>
         {
             ("accepts no client connections (native transport is off)", "clients cannot connect to it")
@@ -115,7 +115,7 @@ fn check_serving(probed: &ProbedPod<'_>) -> Option<Finding> {
 
 /// A node that responds and is neither decommissioned nor in the ring.
 fn check_listed(probed: &ProbedPod<'_>, view: &RingView<'_>) -> Option<Finding> {
-    let id = probed.host_id.as_ref().filter(|_| probed.ring.is_ok() && !probed.is_out_of_service())?;
+    let id = probed.details.host_id.as_ref().filter(|_| probed.server.is_ok() && !probed.is_out_of_service())?;
     let missing = !view.members.is_empty() && view.member_of(probed).is_none();
     missing.then(|| {
         let predicate = format!("runs, but its host ID {id} is not in the ring");
@@ -125,23 +125,25 @@ fn check_listed(probed: &ProbedPod<'_>, view: &RingView<'_>) -> Option<Finding> 
 }
 
 /// Pods that keep restarting while the ring is complete without them, as after a decommission and `kubectl scale`.
-fn check_restarting(workload: &Workload, probed_pods: &[ProbedPod<'_>], view: &RingView<'_>) -> Vec<Finding> {
+fn check_restarting(workload: &Workload, probed_pods: &ProbedPods<'_>, view: &RingView<'_>) -> Vec<Finding> {
     if view.members.is_empty() || view.members.values().any(|member| member.pod.is_none()) {
         return Vec::new();
     }
-    let outside = probed_pods.iter().filter(|probed| probed.ring.is_err() && view.member_of(probed).is_none());
+    let outside = probed_pods.iter().filter(|probed| probed.server.is_err() && view.member_of(probed).is_none());
     restarting_non_members(workload, outside.map(|probed| probed.pod))
 }
 
 fn check_cleanup(probed: &ProbedPod<'_>) -> Option<Finding> {
-    probed.compactions.value().filter(|compactions| compactions.cleanup_running)?;
+    probed.details.compactions.value().filter(|compactions| compactions.cleanup_running)?;
     let why = "removing a node meanwhile can lose data (CASSANDRA-16418): wait until it finishes";
     Some(pod_finding(Severity::Note, Code::CleanupRunning, probed, "is running a cleanup", why))
 }
 
-fn check_schema(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
-    let described =
-        probed_pods.iter().filter(|probed| !probed.is_out_of_service()).filter_map(|probed| probed.description.value());
+fn check_schema(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Option<Finding> {
+    let described = probed_pods
+        .iter()
+        .filter(|probed| !probed.is_out_of_service())
+        .filter_map(|probed| probed.details.description.value());
     let schemas = described.map(|description| description.schemas).max().filter(|schemas| *schemas > 1)?;
     let message = format!("the nodes of {} have {schemas} schema versions", workload.database_display());
     let why = "reads and writes of the affected tables fail; expected only for a moment after a schema change";
@@ -149,8 +151,9 @@ fn check_schema(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Option<Fi
 }
 
 /// Keyspaces of users with replication factor 1, in a ring of several nodes.
-fn check_single_copies(workload: &Workload, probed_pods: &[ProbedPod<'_>], view: &RingView<'_>) -> Option<Finding> {
-    let Known::Value(keyspaces) = probed_pods.iter().find_map(|probed| Some(&probed.description.value()?.keyspaces))?
+fn check_single_copies(workload: &Workload, probed_pods: &ProbedPods<'_>, view: &RingView<'_>) -> Option<Finding> {
+    let Known::Value(keyspaces) =
+        probed_pods.iter().find_map(|probed| Some(&probed.details.description.value()?.keyspaces))?
     else {
         return None;
     };

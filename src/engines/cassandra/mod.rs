@@ -13,12 +13,12 @@ mod nodetool;
 mod objections;
 mod removal;
 mod ring;
-mod seeds;
 mod topology;
 
 #[cfg(test)]
 mod tests;
 
+use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::{AdditionMethod, Engine, FixedSettings, Joining, RemovalMethod, Restart, Resync};
 
@@ -59,7 +59,8 @@ pub(super) const ENGINE: Engine = Engine {
     recognition: &FINGERPRINT,
     probes: |_, _, container| nodetool::probes(container),
     read: topology::topology,
-    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    removal: RemovalMethod::Steps(removal::removal),
+    conditions: &[judge::<WithId<removal::NodeState>>],
     resync: Resync::Never("a Cassandra node with an empty volume joins as a new node, unless replace_address is set"),
     role_probes: &[nodetool::Command::Status.id()],
     operations: nodetool::OPERATIONS,

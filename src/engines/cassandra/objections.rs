@@ -2,8 +2,8 @@
 
 use super::description::{Description, Keyspace, Replication};
 use super::ring::Liveness;
-use super::topology::{ProbedPod, RingMember, RingView};
-use crate::model::{Known, Needs, Part, PartCopy, Rule, Topology};
+use super::topology::{ProbedPod, ProbedPods, RingMember, RingView};
+use crate::model::{Known, Needs, Objection, Part, PartCopy, Rule, Topology};
 use crate::phrase::{agree, few};
 
 /// Keyspaces with traces and the repair history; clients do not need them.
@@ -12,57 +12,37 @@ const DIAGNOSTIC_KEYSPACES: &[&str] = &["system_traces", "system_distributed"];
 /// Keyspace of the roles and permissions.
 const AUTH_KEYSPACE: &str = "system_auth";
 
-/// Collects the objections against stopping one node.
-struct Blockers<'s> {
-    probed: &'s ProbedPod<'s>,
-    topology: &'s mut Topology,
-}
-
-impl Blockers<'_> {
-    fn add(&mut self, code: Rule, why: String) {
-        self.topology.objections.push(code.transient(why).about(self.probed.pod.name()));
-    }
-
-    fn unknown(&mut self, code: Rule, why: String) {
-        self.topology.objections.push(code.unknown(why).about(self.probed.pod.name()));
-    }
-}
-
 /// Adds the keyspaces of a pod's node, and the objections against stopping it.
-pub(super) fn add(topology: &mut Topology, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>], view: &RingView<'_>) {
+pub(super) fn add(topology: &mut Topology, probed: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>, view: &RingView<'_>) {
     // The role of a node without a response is unknown, which is an objection already.
-    if probed.ring.is_err() || probed.host_id.is_none() {
+    if probed.server.is_err() || probed.details.host_id.is_none() {
         return;
     }
-    let mut blockers = Blockers { probed, topology };
-    if let Some(split) = &view.split {
-        blockers.add(Rule::Clusters, split.clone());
+    let mut found: Vec<Objection> = view.split.iter().map(|split| Rule::Clusters.transient(split)).collect();
+    found.extend(check_other_nodes(probed, probed_pods, view));
+    let serving = probed_pods.iter().filter(|other| !other.is_out_of_service());
+    let descriptions: Vec<&Description> = serving.filter_map(|other| other.details.description.value()).collect();
+    if let Some(description) = descriptions.first() {
+        let schemas = descriptions.iter().map(|description| description.schemas).max().unwrap_or(1);
+        found
+            .extend((schemas > 1).then(|| Rule::Health.transient(format!("the nodes have {schemas} schema versions"))));
+        for keyspace in keyspaces(description, probed, view) {
+            match keyspace {
+                Ok(part) => topology.parts.push(part),
+                Err(why) => found.push(Rule::Quorum.unknown(why)),
+            }
+        }
+    } else {
+        let why = probed_pods.iter().find_map(|other| other.details.description.why()).unwrap_or("not queried");
+        found.push(Rule::Health.unknown(format!("schema and replication are unknown ({why})")));
     }
-    check_other_nodes(probed, probed_pods, view, &mut blockers);
-    let described =
-        probed_pods.iter().filter(|other| !other.is_out_of_service()).find_map(|other| other.description.value());
-    let Some(description) = described else {
-        let why = probed_pods.iter().find_map(|other| other.description.why()).unwrap_or("not queried");
-        blockers.unknown(Rule::Health, format!("schema and replication are unknown ({why})"));
-        return;
-    };
-    let schemas =
-        probed_pods.iter().filter(|other| !other.is_out_of_service()).filter_map(|other| other.description.value());
-    let schemas = schemas.map(|description| description.schemas).max().unwrap_or(1);
-    if schemas > 1 {
-        blockers.add(Rule::Health, format!("the nodes have {schemas} schema versions"));
-    }
-    add_keyspaces(description, view, &mut blockers);
+    topology.objections.extend(found.into_iter().map(|one| one.about(probed.pod.name())));
 }
 
 /// Checks that all other nodes are up and none is joining, leaving or moving.
-fn check_other_nodes(
-    probed: &ProbedPod<'_>,
-    probed_pods: &[ProbedPod<'_>],
-    view: &RingView<'_>,
-    blockers: &mut Blockers<'_>,
-) {
-    let is_own = |member: &RingMember<'_>| probed.host_id.as_deref() == Some(&member.node.host_id);
+fn check_other_nodes(probed: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>, view: &RingView<'_>) -> Vec<Objection> {
+    let mut found = Vec::new();
+    let is_own = |member: &RingMember<'_>| probed.details.host_id.as_deref() == Some(&member.node.host_id);
     let describe = |member: &RingMember<'_>| {
         let pod = member.pod.and_then(|at| probed_pods.get(at)).map(|probed| probed.pod.meta.name.clone());
         format!("{} ({})", pod.unwrap_or_else(|| member.node.address.clone()), member.state())
@@ -70,45 +50,48 @@ fn check_other_nodes(
     let others = || view.members.values().filter(|member| !is_own(member));
     let down: Vec<String> = others().filter(|member| member.node.liveness != Liveness::Up).map(describe).collect();
     if !down.is_empty() {
-        blockers.add(Rule::MemberDown, format!("{} {}", few(&down), agree(down.len(), "is not up")));
+        found.push(Rule::MemberDown.transient(format!("{} {}", few(&down), agree(down.len(), "is not up"))));
     }
     let up = |member: &&RingMember<'_>| member.node.liveness == Liveness::Up && !member.is_normal();
     let changing: Vec<String> = view.members.values().filter(up).map(describe).collect();
     if !changing.is_empty() {
         let are = agree(changing.len(), "is joining, leaving or moving");
-        blockers.add(Rule::MembersChanging, format!("{} {are}", few(&changing)));
+        found.push(Rule::MembersChanging.transient(format!("{} {are}", few(&changing))));
     }
+    found
 }
 
-/// Adds each keyspace with a replica on the node. Clients need a quorum of its replicas.
-fn add_keyspaces(description: &Description, view: &RingView<'_>, blockers: &mut Blockers<'_>) {
+/// Returns each keyspace with a replica on the node, or why it is unknown. Clients need a quorum of its replicas.
+fn keyspaces(description: &Description, probed: &ProbedPod<'_>, view: &RingView<'_>) -> Vec<Result<Part, String>> {
     let keyspaces = match &description.keyspaces {
         Known::Value(keyspaces) => keyspaces,
-        Known::Unknown(why) => return blockers.unknown(Rule::Quorum, format!("replication is unknown ({why})")),
+        Known::Unknown(why) => return vec![Err(format!("replication is unknown ({why})"))],
     };
     // Data of a node outside the ring does not count as a replica.
-    let Some(member) = view.member_of(blockers.probed) else { return };
-    let requires_login = blockers.probed.info.value().map(|info| &info.requires_login);
-    for keyspace in keyspaces.iter().filter(|keyspace| !DIAGNOSTIC_KEYSPACES.contains(&keyspace.name.as_str())) {
+    let Some(member) = view.member_of(probed) else { return Vec::new() };
+    let requires_login = probed.details.info.value().map(|info| &info.requires_login);
+    let part = |keyspace: &Keyspace| {
         let (factor, nodes) = match replication(keyspace, member, view) {
-            Ok((0, _)) => continue,
+            Ok((0, _)) => return None,
             Ok(found) => found,
-            Err(class) => {
-                blockers.unknown(Rule::Quorum, format!("the replication of {} is unknown ({class})", keyspace.name));
-                continue;
-            }
+            Err(class) => return Some(Err(format!("the replication of {} is unknown ({class})", keyspace.name))),
         };
         // Any other node may have the other replicas of a row. If one is down, that is an objection already.
-        let copies = PartCopy::counted(blockers.probed.pod.name(), nodes.saturating_sub(1), factor);
+        let copies = PartCopy::counted(probed.pod.name(), nodes.saturating_sub(1), factor);
         let part = Part::data("keyspace", keyspace.name.clone(), Needs::Quorum, copies);
         let is_needed = keyspace.name == AUTH_KEYSPACE && part.shortage(|_| true).is_some();
         match requires_login {
-            Some(Known::Value(false)) if is_needed => {}
-            Some(Known::Unknown(why)) if is_needed => blockers.unknown(Rule::Quorum, logins_unknown(why)),
-            None if is_needed => blockers.unknown(Rule::Quorum, logins_unknown("no output of nodetool info")),
-            Some(_) | None => blockers.topology.parts.push(part),
+            Some(Known::Value(false)) if is_needed => None,
+            Some(Known::Unknown(why)) if is_needed => Some(Err(logins_unknown(why))),
+            None if is_needed => Some(Err(logins_unknown("no output of nodetool info"))),
+            Some(_) | None => Some(Ok(part)),
         }
-    }
+    };
+    keyspaces
+        .iter()
+        .filter(|keyspace| !DIAGNOSTIC_KEYSPACES.contains(&keyspace.name.as_str()))
+        .filter_map(part)
+        .collect()
 }
 
 fn logins_unknown(why: &str) -> String {

@@ -2,27 +2,30 @@
 
 use std::collections::BTreeSet;
 
+use serde::{Deserialize, Serialize};
+
 use super::description::Replication;
 use super::netstats::Netstats;
-use super::topology::{ProbedPod, RingMember, RingView};
-use super::{nodetool, seeds};
+use super::nodetool;
+use super::topology::{ProbedPod, ProbedPods, RingMember, RingView, read_pods};
+use crate::engine::condition::{Condition, WithId};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{Known, Objection, Rule, Verdict};
-use crate::phrase::{count, few, kubectl};
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo, When};
+use crate::model::{Known, Objection, Pod, Rule, Verdict};
+use crate::phrase::{agree, count, few, kubectl};
+use crate::plan::{AppliedWhen, Check, Step, Timeout, Undo};
 
 /// Streaming the data of a large node takes hours; anything longer needs attention.
 const STREAM_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
+    let probed_pods = read_pods(answers.pods, answers.outputs);
     let view = RingView::of(&probed_pods);
-    let Some(probed) = probed_pods.iter().find(|probed| probed.pod.meta.name == request.name.0) else {
-        return Removal { objections: vec![unknown("pod not found")], ..Removal::default() };
+    let Some(probed) = probed_pods.named(request.name.as_str()) else {
+        return Removal::refused(vec![unknown("pod not found")]);
     };
     let stale_volume_reason = Some("a decommissioned node does not start again on its old volume".to_owned());
-    if probed.netstats.value().is_some_and(Netstats::is_drained) {
+    if probed.details.netstats.value().is_some_and(Netstats::is_drained) {
         let measured = format!("{} is drained (nodetool drain)", request.name);
         let rule = "only a running node can be decommissioned";
         let drained = Rule::Health.permanent(measured).limit(rule);
@@ -30,10 +33,10 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
             "restart it first: `{}`",
             kubectl("delete pod {} -n {}", &[&request.name, &request.workload.meta.namespace])
         );
-        return Removal { objections: vec![drained.hint(hint)], ..Removal::default() };
+        return Removal::refused(vec![drained.hint(hint)]);
     }
-    if probed.netstats.value().is_some_and(Netstats::is_decommissioned) {
-        let id = probed.host_id.as_deref().unwrap_or_default();
+    if probed.details.netstats.value().is_some_and(Netstats::is_decommissioned) {
+        let id = probed.details.host_id.as_deref().unwrap_or_default();
         return Removal {
             still_empty: Some(removed_check(&probed.pod.meta.name, id)),
             removed_when: vec![removed_check(&probed.pod.meta.name, id)],
@@ -44,13 +47,13 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let mut objections = objections(probed, &probed_pods, &view, request);
     let rule = "all nodes must be in one ring";
     objections.extend(view.split.iter().map(|split| Rule::Clusters.transient(split).limit(rule)));
-    objections.extend(seeds::objections(probed, &probed_pods, request));
-    let decommission = request.container.clone().and_then(|container| decommission_step(probed, container));
+    objections.extend(check_seeds(probed, &probed_pods, request));
+    let decommission = decommission_step(probed, request);
     let load = view.member_of(probed).and_then(|member| member.node.load.as_deref()).map(bytes);
     Removal {
         objections,
         before: decommission.into_iter().collect(),
-        still_empty: probed.host_id.as_deref().map(|id| removed_check(&probed.pod.meta.name, id)),
+        still_empty: probed.details.host_id.as_deref().map(|id| removed_check(&probed.pod.meta.name, id)),
         bytes_to_move: Some(load.flatten().map_or_else(|| Known::unknown("its load is unknown"), Known::Value)),
         stale_volume_reason,
         ..Removal::default()
@@ -61,36 +64,25 @@ fn unknown(why: &str) -> Objection {
     Rule::NotRead.unknown(why).limit("the state of the ring must be known")
 }
 
-fn decommission_step(probed: &ProbedPod<'_>, container: crate::model::ContainerName) -> Option<Step> {
-    let name = &probed.pod.meta.name;
-    let id = probed.host_id.as_deref()?;
-    let started = EngineCheck::new("leaving", &[("pod", name), ("id", id)], format!("{name} is leaving the ring"));
-    Some(Step {
-        when: When::Always,
-        requires: vec![Check::SafeToRemove { pod: probed.pod.name() }],
-        effect: Effect::Command {
-            pod: ObjectRef::of(&probed.pod.meta),
-            container,
-            description: format!("decommission {name} (nodetool decommission)"),
-            operation: nodetool::DECOMMISSION.with(&[]),
-        },
-        applied_when: AppliedWhen::Observed(Check::Engine(started)),
-        ensures: vec![removed_check(name, id)],
-        undo: Undo::Impossible { why: "it can rejoin only as a new, empty node".to_owned() },
-        timeout: STREAM_TIMEOUT,
-    })
+fn decommission_step(probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Option<Step> {
+    let (name, id) = (probed.name(), probed.details.host_id.as_deref()?);
+    let description = format!("decommission {name} (nodetool decommission)");
+    let effect = request.own_server(probed.pod)?.command(description, nodetool::DECOMMISSION.with(&[]));
+    let started = WithId::new(id, NodeState::Leaving).of(name, format!("{name} is leaving the ring"));
+    let undo = Undo::Impossible { why: "it can rejoin only as a new, empty node".to_owned() };
+    let step = Step::observed(effect, removed_check(name, id), undo, STREAM_TIMEOUT);
+    Some(request.when_safe(Step { applied_when: AppliedWhen::Observed(started), ..step }))
 }
 
 /// Check that a node has left the ring.
 fn removed_check(name: &str, id: &str) -> Check {
-    let description = format!("no other node lists {name} in its ring");
-    Check::Engine(EngineCheck::new("removed", &[("pod", name), ("id", id)], description))
+    WithId::new(id, NodeState::Removed).of(name, format!("no other node lists {name} in its ring"))
 }
 
 /// Returns the objections against removing a node.
 fn objections(
     probed: &ProbedPod<'_>,
-    probed_pods: &[ProbedPod<'_>],
+    probed_pods: &ProbedPods<'_>,
     view: &RingView<'_>,
     request: &RemovalRequest<'_>,
 ) -> Vec<Objection> {
@@ -109,7 +101,7 @@ fn objections(
         let measured = format!("nodes not up and normal: {}", few(&abnormal));
         found.push(Rule::NotRead.transient(measured).limit("every other node must be up and normal (UN)"));
     }
-    let descriptions = || probed_pods.iter().filter_map(|other| other.description.value());
+    let descriptions = || probed_pods.iter().filter_map(|other| other.details.description.value());
     match descriptions().next() {
         None => found.push(unknown("schema and replication are unknown")),
         Some(description) => {
@@ -136,7 +128,7 @@ fn objections(
 }
 
 fn is_own(probed: &ProbedPod<'_>, member: &RingMember<'_>) -> bool {
-    probed.host_id.as_deref() == Some(&member.node.host_id)
+    probed.details.host_id.as_deref() == Some(&member.node.host_id)
 }
 
 /// Returns an objection if fewer nodes than the replication factor would remain. Cassandra refuses such a decommission itself, but counts
@@ -168,12 +160,12 @@ fn check_replication_factor(
 }
 
 /// A cleanup that runs during a decommission deletes the streamed data (CASSANDRA-16418).
-fn check_cleanups(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Vec<Objection> {
+fn check_cleanups(probed: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>) -> Vec<Objection> {
     let others = probed_pods.iter().filter(|other| other.pod.meta.name != probed.pod.meta.name);
     let judge = |other: &ProbedPod<'_>| {
         let name = &other.pod.meta.name;
         let rule = "no cleanup may run: it deletes data that a leaving node streams";
-        match &other.compactions {
+        match &other.details.compactions {
             Known::Value(compactions) if compactions.cleanup_running => {
                 Some(Rule::MembersChanging.transient(format!("nodetool cleanup is running on {name}")).limit(rule))
             }
@@ -186,35 +178,38 @@ fn check_cleanups(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Vec<
     others.filter_map(judge).collect()
 }
 
-/// Evaluates whether a node is leaving or has left the ring. Missing information counts as "not yet".
-pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    let (name, id) = (check.param("pod"), check.param("id"));
-    let own = probed_pods.iter().find(|probed| probed.pod.meta.name == name);
-    let netstats = own.and_then(|probed| probed.netstats.value());
-    let mode = netstats.map(|netstats| netstats.mode.as_str());
-    match check.code.as_str() {
-        "leaving" => match mode {
-            Some("LEAVING" | "DECOMMISSIONED") => Verdict::Holds,
-            Some(mode) => Verdict::not_yet(format!("{name} is {mode}")),
-            None => Verdict::unknown(format!("{name} does not report its mode")),
-        },
-        "removed" if mode == Some("DECOMMISSION_FAILED") => Verdict::broken(format!(
-            "the decommission of {name} failed: check its log, retry it manually, then run `resume`"
-        )),
-        "removed" => is_removed(name, id, &probed_pods),
-        other => Verdict::broken(format!("Cassandra has no check named {other}")),
+/// The checks of a removal.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(super) enum NodeState {
+    Leaving,
+    Removed,
+}
+
+impl Condition for WithId<NodeState> {
+    fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        let probed_pods = read_pods(answers.pods, answers.outputs);
+        let netstats = probed_pods.named(pod).and_then(|probed| probed.details.netstats.value());
+        match (&self.condition, netstats.map(|netstats| netstats.mode.as_str())) {
+            (NodeState::Leaving, Some("LEAVING" | "DECOMMISSIONED")) => Verdict::Holds,
+            (NodeState::Leaving, Some(mode)) => Verdict::not_yet(format!("{pod} is {mode}")),
+            (NodeState::Leaving, None) => Verdict::unknown(format!("{pod} does not report its mode")),
+            (NodeState::Removed, Some("DECOMMISSION_FAILED")) => Verdict::broken(format!(
+                "the decommission of {pod} failed: check its log, retry it manually, then run `resume`"
+            )),
+            (NodeState::Removed, _) => is_removed(pod, &self.id, &probed_pods),
+        }
     }
 }
 
-fn is_removed(name: &str, id: &str, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let own = probed_pods.iter().find(|probed| probed.pod.meta.name == name);
+fn is_removed(name: &str, id: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
+    let own = probed_pods.named(name);
     let runs_cleanup = |other: &&ProbedPod<'_>| {
-        other.pod.meta.name != name && other.compactions.value().is_some_and(|running| running.cleanup_running)
+        other.pod.meta.name != name && other.details.compactions.value().is_some_and(|running| running.cleanup_running)
     };
     let mut unresponsive = BTreeSet::new();
-    for other in probed_pods.iter().filter(|other| other.pod.meta.name != name) {
-        match &other.ring {
+    for other in probed_pods.except(name) {
+        match &other.server {
             Err(_) => _ = unresponsive.insert(other.pod.meta.name.clone()),
             Ok(ring) => {
                 if let Some(node) = ring.node(id) {
@@ -226,7 +221,7 @@ fn is_removed(name: &str, id: &str, probed_pods: &[ProbedPod<'_>]) -> Verdict {
                         ));
                     }
                     let state = super::ring::state(node.liveness, node.phase);
-                    let netstats = own.and_then(|own| own.netstats.value());
+                    let netstats = own.and_then(|own| own.details.netstats.value());
                     let progress = netstats.and_then(Netstats::progress);
                     let progress = progress.map(|progress| format!(", {progress}")).unwrap_or_default();
                     let why = format!("{} still lists {name} in its ring ({state}{progress})", other.pod.meta.name);
@@ -235,7 +230,7 @@ fn is_removed(name: &str, id: &str, probed_pods: &[ProbedPod<'_>]) -> Verdict {
             }
         }
     }
-    match (unresponsive.first(), own.map(|own| &own.netstats)) {
+    match (unresponsive.first(), own.map(|own| &own.details.netstats)) {
         (Some(other), _) => Verdict::unknown(format!("{other} does not report its ring")),
         (None, Some(Known::Value(netstats))) if netstats.mode != "DECOMMISSIONED" => {
             Verdict::not_yet(format!("{name} is {}", netstats.mode))
@@ -256,6 +251,60 @@ fn bytes(load: &str) -> Option<u64> {
     whole.parse::<u64>().ok()?.checked_mul(scale)?.checked_add(scale / 10 * u64::from(tenth))
 }
 
+const SEED_REQUIREMENT: &str = "a starting node must reach a seed";
+
+/// Returns an objection if a remaining node would have no seed left.
+fn check_seeds(probed: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>, request: &RemovalRequest<'_>) -> Vec<Objection> {
+    let set = request.workload;
+    let is_removed = |seed: &String| {
+        let ordinal = seed.split(['.', ':']).next().and_then(|name| set.ordinal_of(name));
+        probed_pods.iter().any(|one| !request.remains(one.pod) && belongs_to(seed, one.pod))
+            || ordinal.is_some_and(|ordinal| ordinal >= set.ordinals().end)
+    };
+    let (mut dependent, mut unknown) = (Vec::new(), Vec::new());
+    for other in probed_pods.iter().filter(|other| request.remains(other.pod)) {
+        let name = other.pod.meta.name.as_str();
+        match &other.details.info {
+            Known::Value(info) => match &info.seeds {
+                Known::Value(seeds)
+                    if seeds.iter().all(is_removed) && seeds.iter().any(|seed| belongs_to(seed, probed.pod)) =>
+                {
+                    dependent.push(name);
+                }
+                Known::Value(_) => {}
+                Known::Unknown(why) => unknown.push((name, why)),
+            },
+            Known::Unknown(why) => unknown.push((name, why)),
+        }
+    }
+    let mut found = Vec::new();
+    if !dependent.is_empty() {
+        let lists = agree(dependent.len(), "lists");
+        let measured = format!("{} {lists} {} as the only seed", few(&dependent), probed.pod.meta.name);
+        found.push(
+            Rule::Settings
+                .permanent(measured)
+                .limit(SEED_REQUIREMENT)
+                .hint("add a remaining node as a seed first (`seeds` in cassandra.yaml, CASSANDRA_SEEDS)"),
+        );
+    }
+    if let Some((name, why)) = unknown.first() {
+        let measured = format!("the seeds of {name} are unknown ({why})");
+        found.push(Rule::Seeds.unknown(measured).limit(SEED_REQUIREMENT));
+    }
+    found
+}
+
+/// Whether a seed is the node of a pod: by address, by pod name, or by pod name and Service.
+fn belongs_to(seed: &str, pod: &Pod) -> bool {
+    let host = match seed.rsplit_once(':') {
+        // An IPv6 address contains colons; with a port it is in brackets.
+        Some((host, port)) if !host.contains(':') && port.bytes().all(|byte| byte.is_ascii_digit()) => host,
+        _ => seed,
+    };
+    pod.is_host(host)
+}
+
 #[cfg(test)]
 mod tests {
     use super::bytes;
@@ -264,5 +313,29 @@ mod tests {
     fn loads_are_parsed_as_nodetool_prints_them() {
         let read = ["512 bytes", "26.55 MiB", "1 GiB", "?", "x KiB"].map(bytes);
         assert_eq!(read, [Some(512), Some(27_787_261), Some(1 << 30), None, None]);
+    }
+
+    use super::*;
+
+    #[test]
+    fn a_seed_is_matched_by_address_and_by_name() {
+        let mut pod = Pod { ip: Some("10.1.2.3".to_owned()), ..Pod::default() };
+        pod.meta.name = "ca-2".to_owned();
+        pod.meta.namespace = "shop".into();
+        let cases = [
+            ("ca-2.ca", true),
+            ("ca-2.ca.shop.svc.cluster.local:7000", true),
+            ("ca-2", true),
+            ("10.1.2.3", true),
+            ("10.1.2.3:7000", true),
+            ("ca-2.ca.staging.svc.cluster.local:7000", false),
+            ("ca-20.ca", false),
+            ("ca", false),
+            ("10.1.2.30", false),
+            ("fd00::3", false),
+        ];
+        for (seed, expected) in cases {
+            assert_eq!(belongs_to(seed, &pod), expected, "{seed}");
+        }
     }
 }

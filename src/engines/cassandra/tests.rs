@@ -392,7 +392,7 @@ fn a_decommission_has_begun_only_when_the_node_leaves_the_ring() {
     let decommission = |mode: &str, decommission: &str| {
         let script =
             format!("cat >/dev/null\ncase $* in *netstats) echo \"Mode: {mode}\" ;; *) {decommission} ;; esac");
-        run(&crate::engine::argv(&nodetool::DECOMMISSION.with(&[])).unwrap(), &[("nodetool", &script)])
+        run(&crate::engines::argv(&nodetool::DECOMMISSION.with(&[])).unwrap(), &[("nodetool", &script)])
     };
     let mode = "$(cat $TEST/mode 2>/dev/null || echo NORMAL)";
     assert_eq!(decommission(mode, "echo LEAVING >$TEST/mode; sleep 2"), Outcome::Done(String::new()));

@@ -10,54 +10,52 @@ use super::nodetool::{Command, output_of};
 use super::ring::{self, Liveness, Phase, Ring};
 use super::{findings, objections};
 use crate::engine::peers::unresponsive_peers;
+use crate::engine::probed;
 use crate::model::{Known, Member, Pod, ProbeOutput, Role, Sessions, Topology, Workload};
 
 /// Why the members of the ring are unknown.
 const NO_RING_VIEW: &str = "no node in the ring has responded";
 
-/// A pod and the output of its node.
-pub(super) struct ProbedPod<'a> {
-    pub(super) pod: &'a Pod,
-    /// Its host ID, as the node reports it, otherwise found by the pod's address.
+/// A pod, and the ring as its node sees it.
+pub(super) type ProbedPod<'a> = probed::ProbedPod<'a, Ring, Details>;
+pub(super) type ProbedPods<'a> = probed::ProbedPods<'a, Ring, Details>;
+
+/// The output of the other commands of nodetool.
+pub(super) struct Details {
+    /// The host ID, as the node reports it, otherwise found by the pod's address.
     pub(super) host_id: Option<String>,
-    /// The ring as this node sees it.
-    pub(super) ring: Result<Ring, String>,
     pub(super) info: Known<Info>,
     pub(super) netstats: Known<Netstats>,
     pub(super) description: Known<Description>,
     pub(super) compactions: Known<Compactions>,
 }
 
-impl<'a> ProbedPod<'a> {
-    /// Parses the output of all pods and determines their host IDs.
-    pub(super) fn all(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> Vec<Self> {
-        let mut probed_pods: Vec<_> = pods.iter().map(|pod| Self::read(pod, outputs)).collect();
-        identify(&mut probed_pods);
-        probed_pods
-    }
+/// Parses the output of all pods and determines their host IDs.
+pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> ProbedPods<'a> {
+    let rings =
+        probed::parse(pods, outputs, |outputs, pod| output_of(outputs, pod, Command::Status).and_then(Ring::read));
+    let mut probed_pods = rings.with_details(|pod| Details {
+        host_id: None,
+        info: known(output_of(outputs, pod, Command::Info).and_then(Info::read)),
+        netstats: known(output_of(outputs, pod, Command::Netstats).and_then(Netstats::read)),
+        description: known(output_of(outputs, pod, Command::DescribeCluster).and_then(Description::read)),
+        compactions: known(output_of(outputs, pod, Command::CompactionStats).and_then(Compactions::read)),
+    });
+    identify(&mut probed_pods);
+    probed_pods
+}
 
-    fn read(pod: &'a Pod, outputs: &[&ProbeOutput]) -> Self {
-        Self {
-            pod,
-            host_id: None,
-            ring: output_of(outputs, pod, Command::Status).and_then(Ring::read),
-            info: known(output_of(outputs, pod, Command::Info).and_then(Info::read)),
-            netstats: known(output_of(outputs, pod, Command::Netstats).and_then(Netstats::read)),
-            description: known(output_of(outputs, pod, Command::DescribeCluster).and_then(Description::read)),
-            compactions: known(output_of(outputs, pod, Command::CompactionStats).and_then(Compactions::read)),
-        }
-    }
-
+impl ProbedPod<'_> {
     /// Whether the node reports that it was decommissioned or drained.
     pub(super) fn is_out_of_service(&self) -> bool {
-        self.netstats.value().is_some_and(Netstats::is_out_of_service)
+        self.details.netstats.value().is_some_and(Netstats::is_out_of_service)
     }
 
     /// The ring as the node sees it, if it is in it: after leaving, or without gossip, its view is stale.
     fn ring_view(&self) -> Option<&Ring> {
-        let gossip_active = self.info.value().is_none_or(|info| info.gossip_active != Some(false));
-        let ring = self.ring.as_ref().ok().filter(|_| gossip_active && !self.is_out_of_service())?;
-        self.host_id.as_ref().is_none_or(|id| ring.node(id).is_some()).then_some(ring)
+        let gossip_active = self.details.info.value().is_none_or(|info| info.gossip_active != Some(false));
+        let ring = self.server.as_ref().ok().filter(|_| gossip_active && !self.is_out_of_service())?;
+        self.details.host_id.as_ref().is_none_or(|id| ring.node(id).is_some()).then_some(ring)
     }
 }
 
@@ -99,12 +97,13 @@ pub(super) struct RingView<'s> {
 
 impl<'s> RingView<'s> {
     /// Combines the views of all nodes; the worst reported state counts.
-    pub(super) fn of(probed_pods: &'s [ProbedPod<'_>]) -> Self {
+    pub(super) fn of(probed_pods: &'s ProbedPods<'_>) -> Self {
         let mut members: BTreeMap<&str, RingMember<'_>> = BTreeMap::new();
         let views = || probed_pods.iter().filter_map(|probed| Some((probed, probed.ring_view()?)));
         for (probed, ring) in views() {
             for node in &ring.nodes {
-                let pod = probed_pods.iter().position(|probed| probed.host_id.as_deref() == Some(&node.host_id));
+                let pod =
+                    probed_pods.iter().position(|probed| probed.details.host_id.as_deref() == Some(&node.host_id));
                 let member = members.entry(&node.host_id).or_insert_with(|| RingMember {
                     node,
                     pod,
@@ -130,7 +129,7 @@ impl<'s> RingView<'s> {
     }
 
     pub(super) fn member_of(&self, probed: &ProbedPod<'_>) -> Option<&RingMember<'s>> {
-        self.members.get(probed.host_id.as_deref()?)
+        self.members.get(probed.details.host_id.as_deref()?)
     }
 }
 
@@ -145,7 +144,7 @@ fn rank(node: &ring::RingNode) -> (u8, u8) {
 }
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let probed_pods = ProbedPod::all(pods, outputs);
+    let probed_pods = read_pods(pods, outputs);
     let view = RingView::of(&probed_pods);
     let mut topology = Topology {
         version: version(&probed_pods),
@@ -164,25 +163,25 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
 }
 
 /// Sets the host ID of each pod: from the node itself, otherwise by an address that no other pod has.
-fn identify(probed_pods: &mut [ProbedPod<'_>]) {
-    let reported_id = |probed: &ProbedPod<'_>| probed.info.value().map(|info| info.host_id.clone());
+fn identify(probed_pods: &mut ProbedPods<'_>) {
+    let reported_id = |probed: &ProbedPod<'_>| probed.details.info.value().map(|info| info.host_id.clone());
     let by_address = |probed: &ProbedPod<'_>| {
         let ip = probed.pod.ip.as_deref()?;
         probed_pods.iter().filter(|other| other.pod.ip.as_deref() == Some(ip)).nth(1).is_none().then_some(())?;
-        let rings = probed_pods.iter().filter_map(|other| other.ring.as_ref().ok());
+        let rings = probed_pods.servers();
         let mut found = rings.flat_map(|ring| &ring.nodes).filter(|node| node.address == ip);
         found.next().map(|node| node.host_id.clone())
     };
     let ids: Vec<_> = probed_pods.iter().map(|probed| reported_id(probed).or_else(|| by_address(probed))).collect();
     for (probed, host_id) in probed_pods.iter_mut().zip(ids) {
-        probed.host_id = host_id;
+        probed.details.host_id = host_id;
     }
 }
 
 fn member(probed: &ProbedPod<'_>, view: &RingView<'_>) -> Member {
     let member = view.member_of(probed);
-    let mode = probed.netstats.value().map(|netstats| netstats.mode.as_str());
-    let role = match (&probed.ring, &probed.host_id) {
+    let mode = probed.details.netstats.value().map(|netstats| netstats.mode.as_str());
+    let role = match (&probed.server, &probed.details.host_id) {
         (Err(why), _) => Known::unknown(why),
         (Ok(_), None) => Known::unknown("its host ID is unknown"),
         (Ok(_), Some(_)) if probed.is_out_of_service() || (member.is_none() && !view.members.is_empty()) => {
@@ -192,12 +191,12 @@ fn member(probed: &ProbedPod<'_>, view: &RingView<'_>) -> Member {
         (Ok(_), Some(_)) => Known::Value(Role::Peer),
     };
     let inactive_mode = mode.filter(|_| probed.is_out_of_service()).map(str::to_lowercase);
-    let unclassified = probed.info.value().map(|info| &info.connections);
+    let unclassified = probed.details.info.value().map(|info| &info.connections);
     Member {
-        name: probed.host_id.clone(),
+        name: probed.details.host_id.clone(),
         shown_as: inactive_mode.or_else(|| member.map(RingMember::state)),
         share: member.and_then(share),
-        sessions: match (unclassified, &probed.info) {
+        sessions: match (unclassified, &probed.details.info) {
             (Some(Known::Value(number)), _) => Known::Value(Sessions { unclassified: *number, ..Sessions::default() }),
             (Some(Known::Unknown(why)), _) | (None, Known::Unknown(why)) => Known::unknown(why),
             (None, Known::Value(_)) => Known::unknown("not counted"),
@@ -214,11 +213,12 @@ fn share(member: &RingMember<'_>) -> Option<String> {
 }
 
 /// The version that all servers have, from the first node that reports it.
-fn version(probed_pods: &[ProbedPod<'_>]) -> Known<String> {
-    let reported =
-        probed_pods.iter().find_map(|probed| probed.description.value().filter(|_| !probed.is_out_of_service()));
+fn version(probed_pods: &ProbedPods<'_>) -> Known<String> {
+    let reported = probed_pods
+        .iter()
+        .find_map(|probed| probed.details.description.value().filter(|_| !probed.is_out_of_service()));
     let Some(description) = reported else {
-        let reason = probed_pods.iter().find_map(|probed| probed.description.why());
+        let reason = probed_pods.iter().find_map(|probed| probed.details.description.why());
         return Known::unknown(reason.unwrap_or("no pods"));
     };
     match description.versions.as_slice() {
@@ -229,8 +229,8 @@ fn version(probed_pods: &[ProbedPod<'_>]) -> Known<String> {
 }
 
 /// Summarizes the ring: "cluster shop, 3 of 3 nodes UN in datacenter1".
-fn summary(probed_pods: &[ProbedPod<'_>], view: &RingView<'_>) -> Option<String> {
-    let name = probed_pods.iter().find_map(|probed| Some(&probed.description.value()?.name));
+fn summary(probed_pods: &ProbedPods<'_>, view: &RingView<'_>) -> Option<String> {
+    let name = probed_pods.iter().find_map(|probed| Some(&probed.details.description.value()?.name));
     let mut parts = Vec::from_iter(name.map(|name| format!("cluster {name}")));
     let datacenters: BTreeSet<&str> = view.members.values().map(|member| member.node.datacenter.as_str()).collect();
     for datacenter in datacenters {

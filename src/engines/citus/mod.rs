@@ -15,7 +15,9 @@ use serde::Deserialize;
 
 use crate::engine::addition::unlisted_member;
 use crate::engine::answer::{one_line, stdout_of};
+use crate::engine::condition::judge;
 use crate::engine::fingerprint::{Fingerprint, Recognition};
+use crate::engine::probed::ProbedPod;
 use crate::engine::script::probe_argv;
 use crate::engine::{AdditionMethod, Copies, Engine, Evidence, Promoter, RemovalMethod};
 use crate::engines::postgres;
@@ -87,12 +89,6 @@ impl NodeList {
         if list.version.is_none() { Err("extension citus not found in this database".to_owned()) } else { Ok(list) }
     }
 
-    /// Reads the metadata of a server that has some: a removed worker has none.
-    fn read_coordinator(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
-        let list = Self::read(outputs, pod)?;
-        if list.nodes.is_empty() { Err(format!("{} lists no other nodes", pod.meta.name)) } else { Ok(list) }
-    }
-
     /// Why the server may have shards that were not counted.
     fn other_databases(&self) -> Option<String> {
         (!self.databases.is_empty()).then(|| one_line(&format!("the shards in {} are unknown", few(&self.databases))))
@@ -117,6 +113,12 @@ impl NodeList {
     }
 }
 
+/// Returns the metadata of a server that has some: a removed worker has none.
+fn metadata<'s>(probed: &'s ProbedPod<'_, NodeList>) -> Result<&'s NodeList, String> {
+    let list = probed.answer()?;
+    if list.nodes.is_empty() { Err(format!("{} lists no other nodes", probed.name())) } else { Ok(list) }
+}
+
 /// The entry in `ENGINES`.
 pub(super) const ENGINE: Engine = Engine {
     name: ID,
@@ -126,9 +128,8 @@ pub(super) const ENGINE: Engine = Engine {
     recognition: &Characteristics,
     probes,
     read,
-    removal: RemovalMethod::Steps(removal::removal, |check, answers| {
-        removal::judge(check, answers).unwrap_or_else(|| postgres::ENGINE.judge(check, answers))
-    }),
+    removal: RemovalMethod::Steps(removal::removal),
+    conditions: &[judge::<removal::NodeCheck>, judge::<postgres::RemovalCheck>, judge::<postgres::PromotionCheck>],
     leader_transfer_hint: Some(
         "every worker accepts writes for its own shards: move one with `SELECT citus_move_shard_placement(...)`",
     ),

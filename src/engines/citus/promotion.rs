@@ -1,11 +1,13 @@
 //! Promotion of a standby: like plain PostgreSQL; then the new primary's host name is set in `pg_dist_node`.
 
-use super::NodeList;
 use super::operations::{UPDATE_COORDINATOR, UPDATE_WORKER};
+use super::removal::{NodeCheck, NodeState};
+use super::{NodeList, metadata};
+use crate::engine::condition::Condition;
 use crate::engine::{OldPrimary, ProbeAnswers, Promotion, PromotionRequest};
 use crate::engines::postgres;
 use crate::model::{Rule, is_at};
-use crate::plan::{Check, EngineCheck, Step, Timeout, Undo};
+use crate::plan::{Step, Timeout, Undo};
 
 /// Timeout for a change of `pg_dist_node`, which waits for locks.
 const METADATA_TIMEOUT: Timeout = Timeout::seconds(180);
@@ -35,8 +37,9 @@ fn update_node_list(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) 
         OldPrimary::Healthy(member) => member.pod.name.as_str(),
         OldPrimary::Failed(failed) => failed.pod.as_str(),
     };
-    let pod = answers.pods.iter().find(|pod| pod.meta.name == *to).ok_or("pod not found")?;
-    let list = NodeList::read_coordinator(answers.outputs, pod)?;
+    let probed_pods = answers.parse(NodeList::read);
+    let probed = probed_pods.named(to).ok_or("pod not found")?;
+    let (pod, list) = (probed.pod, metadata(probed)?);
     let node = list.nodes.iter().find(|node| node.groupid == list.group).ok_or("its group is not listed")?;
     let old = answers.pods.iter().find(|pod| pod.meta.name == from);
     if !is_at(&pod.meta.namespace, from, None, &node.nodename) && !old.is_some_and(|old| old.is_host(&node.nodename)) {
@@ -46,12 +49,12 @@ fn update_node_list(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) 
     let host = in_same_domain.or_else(|| candidate.host.clone()).ok_or("it has no DNS name")?;
     let (port, group) = (node.nodeport.to_string(), node.groupid.to_string());
     let update = if node.groupid == 0 { UPDATE_COORDINATOR } else { UPDATE_WORKER };
-    let params = [("pod", to.as_str()), ("host", &host), ("port", &port), ("group", &group)];
-    let found = EngineCheck::new("listed-as-primary", &params, format!("{to} is in pg_dist_node as the primary"));
     let effect = candidate.command(
         format!("set {to} as the primary in pg_dist_node (citus_update_node)"),
         update.with(&[&node.nodeid.to_string(), &host, &port]),
     );
+    let found = NodeCheck { host, port, group, state: NodeState::ListedAsPrimary };
+    let found = found.of(to, format!("{to} is in pg_dist_node as the primary"));
     let undo = Undo::NotNeeded { why: "pg_dist_node must have the current primary".to_owned() };
-    Ok(Some(Step::observed(effect, Check::Engine(found), undo, METADATA_TIMEOUT)))
+    Ok(Some(Step::observed(effect, found, undo, METADATA_TIMEOUT)))
 }

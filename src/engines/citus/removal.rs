@@ -1,13 +1,16 @@
 //! Removal of a server: a worker's shards move to the other workers, then it is removed from `pg_dist_node`.
 
+use serde::{Deserialize, Serialize};
+
 use super::operations::{ADD_NODE, ALLOW_SHARDS, DRAIN, REMOVE_NODE};
-use super::{CitusNode, NodeList};
+use super::{CitusNode, NodeList, metadata};
+use crate::engine::condition::Condition;
 use crate::engine::operation::Definition;
-use crate::engine::removal::{last_pod, none_remaining};
+use crate::engine::removal::{ClusterAdmin, holds_if, last_pod, none_remaining, observed_undo};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::engines::postgres;
-use crate::model::{ContainerName, Known, Pod, Role, Rule, Verdict};
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo};
+use crate::model::{Known, Pod, Role, Rule, Verdict};
+use crate::plan::{AppliedWhen, Check, Effect, Step, Timeout};
 
 /// Timeout for moving all shards: large ones take hours.
 const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
@@ -19,15 +22,16 @@ const METADATA_TIMEOUT: Timeout = Timeout::seconds(180);
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     let name = request.name.as_str();
     let rule = "a server must be removed from pg_dist_node before its pod is deleted";
-    let refused = |objection| Removal { objections: vec![objection], ..Removal::default() };
+    let refused = |objection| Removal::refused(vec![objection]);
     let unknown = |why: &str| {
         let measured = format!("it is unknown whether {name} is in pg_dist_node ({why})");
         refused(Rule::StillMember.unknown(measured).limit(rule))
     };
-    let Some(pod) = answers.pods.iter().find(|pod| pod.meta.name == name) else { return unknown("pod not found") };
-    let local = match NodeList::read(answers.outputs, pod) {
-        Ok(local) => local,
-        Err(why) => return unknown(&why),
+    let probed_pods = answers.parse(NodeList::read);
+    let (pod, local) = match probed_pods.named(name).map(|own| (own.pod, &own.server)) {
+        Some((pod, Ok(local))) => (pod, local),
+        Some((_, Err(why))) => return unknown(why),
+        None => return unknown("pod not found"),
     };
     let is_replica = answers.topology.member(&request.name).is_some_and(|one| one.role == Known::Value(Role::Replica));
     if local.is_coordinator() && !is_replica {
@@ -40,9 +44,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         .map(|why| Rule::NoDrain.unknown(why).limit("only the shards of one database are moved"));
     // A primary can be listed under the name of a Service. A standby is listed only if queries may read from it.
     let group = (!is_replica && !local.nodes.is_empty()).then_some(local.group);
-    let cluster = match answers
-        .first_answer(|pod| request.remains(pod), |pod| NodeList::read_coordinator(answers.outputs, pod))
-    {
+    let cluster = match probed_pods.first_answer(|pod| request.remains(pod), metadata) {
         Ok(cluster) => cluster,
         Err(_) if !local.nodes.is_empty() => local,
         Err(why) => return unknown(&why),
@@ -68,109 +70,100 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         Rule::CopyKept.permanent(measured).limit("the shards must move to another worker").hint(hint)
     });
     let objections = objection.into_iter().chain(last_pod(request)).chain(other_databases).collect();
-    let Some((pod_ref, container)) = request.any_remaining_pod() else {
-        return Removal { objections, ..Removal::default() };
-    };
-    let admin = ClusterAdmin { pod: pod_ref, container, name, node };
+    let Some(admin) = request.admin(&node.nodename) else { return Removal::refused(objections) };
     Removal {
         objections,
-        before: vec![admin.drain(), admin.remove_node()],
-        still_empty: Some(admin.is_empty()),
+        before: vec![request.when_safe(drain(&admin, node)), remove_node(&admin, node)],
+        still_empty: Some(is_empty(&admin, node)),
         drains_data: true,
         ..Removal::default()
     }
 }
 
-/// Runs statements on the coordinator, through a remaining server.
-struct ClusterAdmin<'a> {
-    pod: ObjectRef,
-    container: ContainerName,
-    name: &'a str,
-    node: &'a CitusNode,
+fn check(admin: &ClusterAdmin<'_>, node: &CitusNode, state: NodeState, predicate: &str) -> Check {
+    let (host, port, group) = (node.nodename.clone(), node.nodeport.to_string(), node.groupid.to_string());
+    NodeCheck { host, port, group, state }.of(admin.name, format!("{} {predicate}", admin.name))
 }
 
-impl ClusterAdmin<'_> {
-    fn check(&self, code: &str, description: &str) -> Check {
-        let params = [
-            ("pod", self.name),
-            ("host", &self.node.nodename),
-            ("port", &self.node.nodeport.to_string()),
-            ("group", &self.node.groupid.to_string()),
-        ];
-        Check::Engine(EngineCheck::new(code, &params, format!("{} {description}", self.name)))
-    }
+fn is_empty(admin: &ClusterAdmin<'_>, node: &CitusNode) -> Check {
+    check(admin, node, NodeState::Empty, "has no shards")
+}
 
-    fn is_empty(&self) -> Check {
-        self.check("empty", "has no shards")
-    }
+/// Runs statements on the coordinator.
+fn command(admin: &ClusterAdmin<'_>, node: &CitusNode, description: String, definition: &Definition) -> Effect {
+    admin.via.command(description, admin.operation(definition, &[&node.nodeport.to_string()]))
+}
 
-    fn command(&self, description: String, definition: &Definition) -> Effect {
-        Effect::Command {
-            pod: self.pod.clone(),
-            container: self.container.clone(),
-            description,
-            operation: definition.with(&[&self.node.nodename, &self.node.nodeport.to_string()]),
-        }
-    }
-
-    /// Moves the worker's shards to the others, in the background and one after another.
-    fn drain(&self) -> Step {
-        let allows_shards = self.check("shards-allowed", "is allowed to have shards");
-        let undo = Undo::by(
-            self.command(format!("allow shards on {} again (citus_rebalance_start)", self.name), &ALLOW_SHARDS),
-            AppliedWhen::Observed(allows_shards.clone()),
-            vec![allows_shards],
-        );
-        let drain = self
-            .command(format!("move the shards of {} to the other workers (citus_rebalance_start)", self.name), &DRAIN);
-        Step {
-            requires: vec![Check::SafeToRemove { pod: self.name.into() }],
-            applied_when: AppliedWhen::Observed(self.check("shards-disallowed", "is no longer allowed to have shards")),
-            ..Step::observed(drain, self.is_empty(), undo, DRAIN_TIMEOUT)
-        }
-    }
-
-    fn remove_node(&self) -> Step {
-        let listed = self.check("listed", "is in pg_dist_node");
-        let add_node = self.command(format!("add {} to pg_dist_node again (citus_add_node)", self.name), &ADD_NODE);
-        let undo = Undo::by(add_node, AppliedWhen::Observed(listed.clone()), vec![listed]);
-        let description = format!("remove {} from pg_dist_node (citus_remove_node)", self.name);
-        let effect = self.command(description, &REMOVE_NODE);
-        Step::observed(effect, self.check("unlisted", "is not in pg_dist_node"), undo, METADATA_TIMEOUT)
+/// Moves the worker's shards to the others, in the background and one after another.
+fn drain(admin: &ClusterAdmin<'_>, node: &CitusNode) -> Step {
+    let name = admin.name;
+    let allow = command(admin, node, format!("allow shards on {name} again (citus_rebalance_start)"), &ALLOW_SHARDS);
+    let undo = observed_undo(allow, check(admin, node, NodeState::ShardsAllowed, "is allowed to have shards"));
+    let description = format!("move the shards of {name} to the other workers (citus_rebalance_start)");
+    let disallowed = check(admin, node, NodeState::ShardsDisallowed, "is no longer allowed to have shards");
+    Step {
+        applied_when: AppliedWhen::Observed(disallowed),
+        ..Step::observed(command(admin, node, description, &DRAIN), is_empty(admin, node), undo, DRAIN_TIMEOUT)
     }
 }
 
-/// Judges the checks of Citus by the metadata on another server; `None` for PostgreSQL's checks.
-pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Option<Verdict> {
-    let code = check.code.as_str();
-    if !["shards-disallowed", "shards-allowed", "empty", "listed", "unlisted", "listed-as-primary"].contains(&code) {
-        return None;
+fn remove_node(admin: &ClusterAdmin<'_>, node: &CitusNode) -> Step {
+    let name = admin.name;
+    let add = command(admin, node, format!("add {name} to pg_dist_node again (citus_add_node)"), &ADD_NODE);
+    let undo = observed_undo(add, check(admin, node, NodeState::Listed, "is in pg_dist_node"));
+    let remove = command(admin, node, format!("remove {name} from pg_dist_node (citus_remove_node)"), &REMOVE_NODE);
+    Step::observed(remove, check(admin, node, NodeState::Unlisted, "is not in pg_dist_node"), undo, METADATA_TIMEOUT)
+}
+
+/// A check of a row of `pg_dist_node`. It is judged by the metadata on another server.
+#[derive(Serialize, Deserialize)]
+pub(super) struct NodeCheck {
+    pub(super) host: String,
+    pub(super) port: String,
+    pub(super) group: String,
+    #[serde(flatten)]
+    pub(super) state: NodeState,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(super) enum NodeState {
+    ShardsDisallowed,
+    ShardsAllowed,
+    Empty,
+    Listed,
+    Unlisted,
+    ListedAsPrimary,
+}
+
+impl Condition for NodeCheck {
+    fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        let Self { host, port, group, state } = self;
+        // A removed worker has no metadata. A promoted standby has it, like all others.
+        let can_report = |one: &Pod| matches!(state, NodeState::ListedAsPrimary) || one.meta.name != pod;
+        let probed_pods = answers.parse(NodeList::read);
+        let list = match probed_pods.first_answer(can_report, metadata) {
+            Ok(list) => list,
+            Err(why) => return Verdict::unknown(format!("pg_dist_node is unknown ({why})")),
+        };
+        let node = list.nodes.iter().find(|node| node.nodename == *host && node.nodeport.to_string() == *port);
+        let verdict = |holds: bool, why: &str| holds_if(holds, || format!("{pod} {why}"));
+        match state {
+            NodeState::ShardsDisallowed => {
+                verdict(node.is_none_or(|node| !node.shouldhaveshards), "is still allowed to have shards")
+            }
+            NodeState::ShardsAllowed => {
+                verdict(node.is_some_and(|node| node.shouldhaveshards), "is not allowed to have shards yet")
+            }
+            NodeState::Empty => {
+                none_remaining(list.shards.get(group).copied().unwrap_or_default(), "shard", &format!("left on {pod}"))
+            }
+            NodeState::Listed => verdict(node.is_some(), "is not in pg_dist_node yet"),
+            NodeState::Unlisted => verdict(node.is_none(), "is still in pg_dist_node"),
+            NodeState::ListedAsPrimary => verdict(
+                node.is_some_and(|node| node.groupid.to_string() == *group),
+                "is not in pg_dist_node as the primary yet",
+            ),
+        }
     }
-    let (pod, host, port, group) = (check.param("pod"), check.param("host"), check.param("port"), check.param("group"));
-    // A removed worker has no metadata. A promoted standby has it, like all others.
-    let can_report = |one: &Pod| code == "listed-as-primary" || one.meta.name != pod;
-    let list = match answers.first_answer(can_report, |pod| NodeList::read_coordinator(answers.outputs, pod)) {
-        Ok(metadata) => metadata,
-        Err(why) => return Some(Verdict::unknown(format!("pg_dist_node is unknown ({why})"))),
-    };
-    let node = list.nodes.iter().find(|node| node.nodename == host && node.nodeport.to_string() == port);
-    let verdict =
-        |holds: bool, why: &str| if holds { Verdict::Holds } else { Verdict::not_yet(format!("{pod} {why}")) };
-    Some(match code {
-        "shards-disallowed" => {
-            verdict(node.is_none_or(|node| !node.shouldhaveshards), "is still allowed to have shards")
-        }
-        "shards-allowed" => {
-            verdict(node.is_some_and(|node| node.shouldhaveshards), "is not allowed to have shards yet")
-        }
-        "empty" => {
-            none_remaining(list.shards.get(group).copied().unwrap_or_default(), "shard", &format!("left on {pod}"))
-        }
-        "listed" => verdict(node.is_some(), "is not in pg_dist_node yet"),
-        "unlisted" => verdict(node.is_none(), "is still in pg_dist_node"),
-        _ => verdict(
-            node.is_some_and(|node| node.groupid.to_string() == group),
-            "is not in pg_dist_node as the primary yet",
-        ),
-    })
 }

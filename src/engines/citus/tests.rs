@@ -49,7 +49,7 @@ fn a_worker_is_drained_and_removed_from_the_metadata_before_its_pod_is_deleted()
     assert_eq!((planned.objections, planned.before.len(), planned.after), (vec![], 2, vec![]));
     let statement = |at: usize| {
         let Effect::Command { pod, operation, .. } = &planned.before[at].effect else { panic!("a command") };
-        let argv = crate::engine::argv(operation).unwrap();
+        let argv = crate::engines::argv(operation).unwrap();
         assert_eq!(pod.name, "worker-1");
         argv[4].clone()
     };
@@ -74,7 +74,7 @@ fn the_coordinator_and_the_last_worker_allowed_to_have_shards_are_not_removed() 
     let alone = replace_in_outputs(&answers("healthy"), "\"shouldhaveshards\": true", "\"shouldhaveshards\": false");
     assert_eq!(
         removal_refusals(&ENGINE, &pods(), &alone, "worker-3"),
-        ["lastCopy: no other worker is allowed to have the shards of worker-3"]
+        ["copyKept: no other worker is allowed to have the shards of worker-3"]
     );
     // The remaining servers have no metadata.
     let unresponsive = replace_in_outputs(&answers("removed"), "\"nodes\": [", "\"nodes\": [], \"others\": [");
@@ -115,7 +115,7 @@ fn a_removed_worker_is_not_a_second_coordinator() {
 
 #[test]
 fn errors_on_the_coordinator_are_raised_here() {
-    let statement = crate::engine::argv(&super::operations::ADD_NODE.with(&["w-1", "5432"])).unwrap().remove(4);
+    let statement = crate::engines::argv(&super::operations::ADD_NODE.with(&["w-1", "5432"])).unwrap().remove(4);
     assert!(
         statement.contains("ARRAY['SELECT pg_catalog.citus_add_node(''w-1'', 5432)']")
             && statement.contains("RAISE EXCEPTION"),
@@ -130,7 +130,7 @@ fn a_worker_is_not_removed_without_a_drain_of_all_its_shards() {
     };
     assert!(codes(&answers("healthy"), &[]).contains(&"primaryKept"));
     let other_database = replace_in_outputs(&answers("healthy"), "\"shards\"", "\"databases\": [\"crm\"], \"shards\"");
-    assert_eq!(codes(&other_database, &["worker-1", "worker-2"]), ["databases"]);
+    assert_eq!(codes(&other_database, &["worker-1", "worker-2"]), ["noDrain"]);
 }
 
 #[test]

@@ -11,11 +11,12 @@ use std::collections::BTreeMap;
 
 use crate::engine::addition::restarting_non_members;
 use crate::engine::answer::one_line;
+use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::peers::{self, Peer};
 use crate::engine::script::single_probe;
 use crate::engine::sections::Sections;
-use crate::engine::{AdditionMethod, Engine, FixedSettings, Joining, RemovalMethod, Resync};
+use crate::engine::{AdditionMethod, Engine, FixedSettings, Joining, RemovalMethod, Resync, probed};
 use crate::model::{Known, Objection, Part, PartCopy, Pod, ProbeOutput, Rule, Topology, Workload};
 use crate::phrase::{count, few};
 
@@ -41,7 +42,8 @@ pub(super) const ENGINE: Engine = Engine {
     recognition: &FINGERPRINT,
     probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read,
-    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    removal: RemovalMethod::Steps(removal::removal),
+    conditions: &[judge::<WithId<removal::NodeState>>],
     leader_transfer_hint: Some("each range has its own leaseholder: `cockroach node drain ID` moves those of a node"),
     resync: Resync::Never("replication to an empty CockroachDB node has not been tested"),
     role_probes: &[ID],
@@ -122,9 +124,10 @@ fn node_of_pod<'n, 'a>(nodes: &'n [ListedNode<'a>], pod: &Pod) -> Option<&'n Lis
 }
 
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let mut topology = peers::topology(pods, |pod| {
-        let nodes = nodes(outputs, pod)?;
-        let own = node_of_pod(&nodes, pod).ok_or("no node has the address of the pod")?;
+    let probed_pods = probed::parse(pods, outputs, nodes);
+    let mut topology = peers::topology(&probed_pods, |probed| {
+        let (pod, nodes) = (probed.pod, probed.answer()?);
+        let own = node_of_pod(nodes, pod).ok_or("no node has the address of the pod")?;
         let membership = own.membership().unwrap_or_default();
         let ranges = own.number("gossiped_replicas").map(|number| count(number, "range"));
         Ok(Peer {
@@ -136,19 +139,22 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
                 own.get("build").map(|build| one_line(build.trim_start_matches('v'))),
                 "not reported",
             ),
-            parts: vec![voters(&nodes, pods)],
-            objections: if membership == "decommissioned" { Vec::new() } else { objections(own, &nodes) },
+            parts: vec![voters(nodes, pods)],
+            objections: if membership == "decommissioned" { Vec::new() } else { objections(own, nodes) },
             ..Peer::named(pod.meta.name.clone())
         })
     });
     topology.objections.extend(peers::unresponsive_peers(&topology.members, outputs));
-    let listed = pods.iter().find_map(|pod| nodes(outputs, pod).ok());
+    let listed = probed_pods.servers().next();
     if let Some(listed) = &listed {
         let members = || listed.iter().filter(|node| node.membership() != Some("decommissioned"));
         let dead = members().filter(|node| !node.is_live() && !pods.iter().any(|pod| node.belongs_to(pod)));
         let dead: Vec<String> = dead.map(ListedNode::name).collect();
-        let is_outside =
-            |pod: &&Pod| dead.is_empty() && nodes(outputs, pod).is_err() && !members().any(|node| node.belongs_to(pod));
+        let is_outside = |pod: &&Pod| {
+            dead.is_empty()
+                && probed_pods.answer_of(&pod.meta.name).is_err()
+                && !members().any(|node| node.belongs_to(pod))
+        };
         topology.findings.extend(restarting_non_members(workload, pods.iter().copied().filter(is_outside)));
         topology.members_without_pod = Known::Value(dead);
     }

@@ -3,16 +3,20 @@
 //! The order matters: a fully decommissioned node stops serving immediately, while a node that shuts down drains its clients first. Until
 //! then, everything can be undone.
 
-use super::{ID, ListedNode, SCRIPT, node_of_pod, nodes};
+use serde::{Deserialize, Serialize};
+
+use super::{ListedNode, SCRIPT, node_of_pod, nodes};
 use crate::engine::answer::one_line;
+use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Parameter::Number;
-use crate::engine::operation::{Definition, operations};
-use crate::engine::removal::{current_objections, none_remaining};
+use crate::engine::operation::operations;
+use crate::engine::probed::ProbedPod;
+use crate::engine::removal::{ClusterAdmin, current_objections, holds_if, none_remaining, observed_undo};
 use crate::engine::script::change_argv;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{ContainerName, Known, Objection, Pod, Rule, Verdict};
+use crate::model::{Known, Objection, Pod, Rule, Verdict};
 use crate::phrase::count;
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo};
+use crate::plan::{AppliedWhen, Check, Step, Timeout, Undo};
 
 /// Moving the ranges of a large node takes hours.
 const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
@@ -37,27 +41,25 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let Some(pod) = answers.pods.iter().find(|pod| pod.meta.name == request.name.0) else {
         return unknown("pod not found");
     };
-    let nodes = match answers.first_answer(|pod| request.remains(pod), |pod| nodes(answers.outputs, pod)) {
+    let probed_pods = answers.parse(nodes);
+    let nodes = match probed_pods.first_answer(|pod| request.remains(pod), ProbedPod::answer) {
         Ok(nodes) => nodes,
         Err(why) => return unknown(&why),
     };
-    let Some(node) = node_of_pod(&nodes, pod) else { return unknown("no node has the address of the pod") };
+    let Some(node) = node_of_pod(nodes, pod) else { return unknown("no node has the address of the pod") };
     let stale_volume_reason = Some(STALE_VOLUME_REASON.to_owned());
     if node.membership() == Some("decommissioned") {
         return Removal { drains_data: true, stale_volume_reason, ..Removal::default() };
     }
     let Some(id) = node.number("id") else { return unknown("it has no node ID") };
-    let objections = objections(answers, request, &nodes, node);
-    let Some((pod_ref, container)) = request.any_remaining_pod() else {
-        return Removal { objections, ..Removal::default() };
-    };
-    let admin = ClusterAdmin { pod: pod_ref, container, id: id.to_string(), name: &pod.meta.name };
+    let objections = objections(answers, request, nodes, node);
+    let Some(admin) = request.admin(&id.to_string()) else { return Removal::refused(objections) };
     let bytes = node.get("live_bytes").and_then(|bytes| bytes.parse().ok());
     Removal {
         objections,
-        before: vec![admin.drain()],
-        still_empty: Some(admin.is_empty()),
-        after: vec![admin.finish_decommission()],
+        before: vec![request.when_safe(drain(&admin))],
+        still_empty: Some(is_empty(&admin)),
+        after: vec![finish_decommission(&admin)],
         bytes_to_move: Some(Known::or_unknown(bytes, "the amount of data on the node is unknown")),
         drains_data: true,
         stale_volume_reason,
@@ -101,83 +103,65 @@ fn objections(
     found
 }
 
-/// Sends commands through a remaining node.
-struct ClusterAdmin<'a> {
-    pod: ObjectRef,
-    container: ContainerName,
-    id: String,
-    name: &'a str,
+fn is_empty(admin: &ClusterAdmin<'_>) -> Check {
+    admin.check(NodeState::Empty, "has no ranges")
 }
 
-impl ClusterAdmin<'_> {
-    fn check(&self, code: &str, description: &str) -> Check {
-        let params = [("pod", self.name), ("id", &self.id)];
-        Check::Engine(EngineCheck::new(code, &params, format!("{} {description}", self.name)))
-    }
-
-    fn is_empty(&self) -> Check {
-        self.check("empty", "has no ranges")
-    }
-
-    fn run(&self, description: String, definition: &Definition) -> Effect {
-        Effect::Command {
-            pod: self.pod.clone(),
-            container: self.container.clone(),
-            description,
-            operation: definition.with(&[&self.id]),
-        }
-    }
-
-    /// Moves the node's ranges to other nodes. Since 23.1, CockroachDB refuses when the other nodes cannot take them.
-    fn drain(&self) -> Step {
-        let active = self.check("active", "is an active member again");
-        let recommission =
-            self.run(format!("cancel the decommission of {} (node recommission)", self.name), &RECOMMISSION);
-        Step {
-            requires: vec![Check::SafeToRemove { pod: self.name.into() }],
-            applied_when: AppliedWhen::Observed(self.check("decommissioning", "is decommissioning")),
-            ..Step::observed(
-                self.run(format!("move the ranges of {} to other nodes (node decommission)", self.name), &DRAIN),
-                self.is_empty(),
-                Undo::by(recommission, AppliedWhen::Observed(active.clone()), vec![active]),
-                DRAIN_TIMEOUT,
-            )
-        }
-    }
-
-    /// Completes the decommission. The command itself waits until no range is left.
-    fn finish_decommission(&self) -> Step {
-        Step::observed(
-            self.run(format!("complete the decommission of {} (node decommission)", self.name), &DECOMMISSION),
-            self.check("decommissioned", "is decommissioned"),
-            Undo::Impossible { why: STALE_VOLUME_REASON.to_owned() },
-            DECOMMISSION_TIMEOUT,
-        )
+/// Moves the node's ranges to other nodes. Since 23.1, CockroachDB refuses when the other nodes cannot take them.
+fn drain(admin: &ClusterAdmin<'_>) -> Step {
+    let description = format!("cancel the decommission of {} (node recommission)", admin.name);
+    let recommission = admin.via.command(description, admin.operation(&RECOMMISSION, &[]));
+    let undo = observed_undo(recommission, admin.check(NodeState::Active, "is an active member again"));
+    let description = format!("move the ranges of {} to other nodes (node decommission)", admin.name);
+    let effect = admin.via.command(description, admin.operation(&DRAIN, &[]));
+    Step {
+        applied_when: AppliedWhen::Observed(admin.check(NodeState::Decommissioning, "is decommissioning")),
+        ..Step::observed(effect, is_empty(admin), undo, DRAIN_TIMEOUT)
     }
 }
 
-/// Evaluates the checks of a removal by the output of another node. Missing information counts as "not yet".
-pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-    let (pod, id) = (check.param("pod"), check.param("id"));
-    let nodes = match answers.first_answer(|one| one.meta.name != pod, |pod| nodes(answers.outputs, pod)) {
-        Ok(nodes) => nodes,
-        Err(why) => return Verdict::unknown(format!("no other node reports the cluster state ({why})")),
-    };
-    let node = nodes.iter().find(|node| node.get("id") == Some(id));
-    let membership = node.and_then(ListedNode::membership);
-    let verdict = |holds: bool| {
-        let now = one_line(membership.unwrap_or("not listed"));
-        if holds { Verdict::Holds } else { Verdict::not_yet(format!("{pod} is {now}")) }
-    };
-    match check.code.as_str() {
-        "decommissioning" => verdict(membership.is_some_and(|now| now != "active")),
-        "active" => verdict(membership == Some("active")),
-        "decommissioned" => verdict(membership.is_none_or(|now| now == "decommissioned")),
-        // Every node reports its own number of ranges: for a node that is down, it is outdated.
-        "empty" => match node.filter(|node| node.is_live()).and_then(|node| node.number("gossiped_replicas")) {
-            Some(remaining) => none_remaining(remaining, "range", &format!("still on {pod}")),
-            None => Verdict::unknown(format!("{pod} does not report its number of ranges")),
-        },
-        other => Verdict::broken(format!("{ID} has no check named {other}")),
+/// Completes the decommission. The command itself waits until no range is left.
+fn finish_decommission(admin: &ClusterAdmin<'_>) -> Step {
+    let description = format!("complete the decommission of {} (node decommission)", admin.name);
+    Step::observed(
+        admin.via.command(description, admin.operation(&DECOMMISSION, &[])),
+        admin.check(NodeState::Decommissioned, "is decommissioned"),
+        Undo::Impossible { why: STALE_VOLUME_REASON.to_owned() },
+        DECOMMISSION_TIMEOUT,
+    )
+}
+
+/// The checks of a removal. They are judged by the output of another node.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(super) enum NodeState {
+    Decommissioning,
+    Active,
+    Decommissioned,
+    Empty,
+}
+
+impl Condition for WithId<NodeState> {
+    fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        let probed_pods = answers.parse(nodes);
+        let nodes = match probed_pods.first_answer(|one| one.meta.name != pod, ProbedPod::answer) {
+            Ok(nodes) => nodes,
+            Err(why) => return Verdict::unknown(format!("no other node reports the cluster state ({why})")),
+        };
+        let node = nodes.iter().find(|node| node.get("id") == Some(&self.id));
+        let membership = node.and_then(ListedNode::membership);
+        let verdict = |holds| holds_if(holds, || format!("{pod} is {}", one_line(membership.unwrap_or("not listed"))));
+        match self.condition {
+            NodeState::Decommissioning => verdict(membership.is_some_and(|now| now != "active")),
+            NodeState::Active => verdict(membership == Some("active")),
+            NodeState::Decommissioned => verdict(membership.is_none_or(|now| now == "decommissioned")),
+            // Every node reports its own number of ranges: for a node that is down, it is outdated.
+            NodeState::Empty => {
+                match node.filter(|node| node.is_live()).and_then(|node| node.number("gossiped_replicas")) {
+                    Some(remaining) => none_remaining(remaining, "range", &format!("still on {pod}")),
+                    None => Verdict::unknown(format!("{pod} does not report its number of ranges")),
+                }
+            }
+        }
     }
 }

@@ -97,7 +97,7 @@ fn ranges_move_before_the_pod_is_deleted_and_the_decommission_completes_after() 
     );
     let commands = removal.before.iter().chain(&removal.after).map(|step| {
         let Effect::Command { pod, operation, .. } = &step.effect else { panic!("{}", step.effect) };
-        let argv = crate::engine::argv(operation).unwrap();
+        let argv = crate::engines::argv(operation).unwrap();
         (pod.name.as_str(), argv[4..].join(" "))
     });
     let commands: Vec<_> = commands.collect();

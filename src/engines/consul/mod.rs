@@ -11,6 +11,7 @@ use crate::engine::answer::{common_value, one_line, stdout_of};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::operation::Parameter::Text;
 use crate::engine::operation::operations;
+use crate::engine::probed::{self, ProbedPod, ProbedPods};
 use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VoterRemoval, VotingGroup, VotingMember, host};
 use crate::engine::{AdditionMethod, Engine, RemovalMethod, Resync};
 use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput, Topology, Workload};
@@ -47,7 +48,7 @@ pub(super) const ENGINE: Engine = Engine {
     probes: |_, _, container| probes(container),
     read,
     removal: RemovalMethod::Voter(VoterRemoval {
-        read: |pods, outputs| voting_group(pods, &read_all(pods, outputs)),
+        read: |pods, outputs| voting_group(&probed::parse(pods, outputs, State::read)),
         // `operator raft remove-peer` does not last: the leader adds every server that gossip still lists.
         command_name: "force-leave",
         command: |member| FORCE_LEAVE.with(&[&member.name]),
@@ -108,29 +109,25 @@ fn probes(container: &ContainerName) -> Vec<Probe> {
 }
 
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let states = read_all(pods, outputs);
-    let probe_error = states.iter().find_map(|state| state.as_ref().err()).map(String::as_str);
-    let servers = states.iter().find_map(|state| state.as_ref().ok()).map(|state| &state.servers);
-    let versions = servers.into_iter().flatten().map(|(_, server)| server.version.as_str());
-    let version = common_value(versions, probe_error);
-    voting_group(pods, &states).topology(workload, version)
+    let probed_pods = probed::parse(pods, outputs, State::read);
+    let listed = probed_pods.servers().take(1).flat_map(|state| state.servers.values());
+    let version = common_value(listed.map(|server| server.version.as_str()), probed_pods.first_error());
+    voting_group(&probed_pods).topology(workload, version)
 }
 
 operations! {
     FORCE_LEAVE = "consul.force-leave" (Text) => |args| ["consul", "force-leave", args[0]].map(str::to_owned).to_vec();
 }
 
-/// Parses the state that each pod's server returned.
-fn read_all(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Vec<Result<State, String>> {
-    let read = |pod: &&Pod| {
-        let text = stdout_of(outputs, pod, ID)?;
-        serde_json::from_str(text).map_err(|error| format!("unexpected output: {error}"))
-    };
-    pods.iter().map(read).collect()
+impl State {
+    fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
+        serde_json::from_str(stdout_of(outputs, pod, ID)?).map_err(|error| format!("unexpected output: {error}"))
+    }
 }
 
-fn voting_group<'a>(pods: &[&'a Pod], states: &[Result<State, String>]) -> VotingGroup<'a> {
-    let report = |(pod, state): (&&'a Pod, &Result<State, String>)| {
+fn voting_group<'a>(probed_pods: &ProbedPods<'a, State>) -> VotingGroup<'a> {
+    let report = |probed: &ProbedPod<'a, State>| {
+        let (pod, state) = (probed.pod, &probed.server);
         let find_id = |state: &State| {
             let found = state.servers.iter().find(|(_, server)| server.hosts().iter().any(|host| pod.is_host(host)));
             found.map(|(id, _)| id.clone())
@@ -144,12 +141,11 @@ fn voting_group<'a>(pods: &[&'a Pod], states: &[Result<State, String>]) -> Votin
         };
         MemberReport { pod, id, role }
     };
-    let probe_error = states.iter().find_map(|state| state.as_ref().err()).map_or("no pods", String::as_str);
-    let state = states.iter().find_map(|state| state.as_ref().ok());
+    let state = probed_pods.servers().next();
     let listed = state.map(|state| state.servers.iter().map(|(id, server)| voting_member(state, id, server)).collect());
     VotingGroup {
-        reports: pods.iter().zip(states).map(report).collect(),
-        members: Known::or_unknown(listed, probe_error),
+        reports: probed_pods.iter().map(report).collect(),
+        members: Known::or_unknown(listed, probed_pods.first_error().unwrap_or("no pods")),
         role_names: &ROLE_NAMES,
     }
 }

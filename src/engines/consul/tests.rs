@@ -62,11 +62,11 @@ fn without_a_leader_no_server_is_safe_to_stop() {
 fn a_server_is_removed_from_the_cluster_after_its_pod() {
     let remaining = ["consul-server-0", "consul-server-1"];
     let plan = removal(&ENGINE, &pods(), &answers("healthy", &[]), "consul-server-2", &remaining);
-    let too_small = "quorum: 2 members would remain (at least 3 members must remain to survive the loss of one)";
+    let too_small = "tolerance: 2 members would remain (at least 3 members must remain to survive the loss of one)";
     assert_eq!((objection_texts(&plan), plan.before.len()), (vec![too_small.to_owned()], 0));
     let Effect::Command { pod, operation, .. } = &plan.after[0].effect else { panic!("a command") };
-    let argv = crate::engine::argv(operation).unwrap();
+    let argv = crate::engines::argv(operation).unwrap();
     assert_eq!((pod.name.as_str(), argv[1..].join(" ")), ("consul-server-0", "force-leave consul-server-2".to_owned()));
     let plan = removal(&ENGINE, &pods(), &answers("healthy", &[]), "consul-server-2", &remaining[..1]);
-    assert!(objection_texts(&plan).iter().any(|message| message.starts_with("quorumKept: 1 server would remain")));
+    assert!(objection_texts(&plan).iter().any(|message| message.starts_with("tolerance: 1 server would remain")));
 }

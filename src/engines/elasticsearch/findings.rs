@@ -1,7 +1,7 @@
 //! Findings from the cluster's own state: health, single copies, forgotten exclusions.
 
 use super::node::Settings;
-use super::topology::{ClusterView, ProbedPod, Product};
+use super::topology::{ClusterView, ProbedPods, Product};
 use crate::engine::answer::one_line;
 use crate::engine::voting_group::leaderless_findings;
 use crate::model::{Code, Finding, Known, Severity, Workload};
@@ -19,13 +19,13 @@ const ENABLE: &str = "cluster.routing.allocation.enable";
 /// Returns all findings of the cluster.
 pub(super) fn collect(
     workload: &Workload,
-    probed_pods: &[ProbedPod<'_>],
+    probed_pods: &ProbedPods<'_>,
     view: &ClusterView,
     product: Product,
 ) -> Vec<Finding> {
     let mut found = Vec::new();
     let responders: Vec<_> =
-        probed_pods.iter().filter(|one| one.node.is_ok()).map(|one| (one.pod, !one.has_no_master())).collect();
+        probed_pods.iter().filter(|one| one.server.is_ok()).map(|one| (one.pod, !one.has_no_master())).collect();
     found.extend(leaderless_findings(workload, "node", &format!("elected {}", product.master()), &responders));
     found.extend(check_health(workload, view));
     found.extend(check_single_copies(workload, view));

@@ -5,28 +5,30 @@
 //! setting of the cluster that one request changes and one restores. `status` reports it when it was forgotten. A node flushes its
 //! shards by itself when it stops.
 
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::node::Settings;
 use super::operations::SET_ALLOCATION;
-use super::removal::{DRAIN_TIMEOUT, ENABLE, check_allocation_enabled, unknown};
-use super::topology::{ClusterView, ProbedPod};
+use super::removal::{DRAIN_TIMEOUT, ENABLE, check_allocation_enabled, judge_reported, unknown};
+use super::topology::{ClusterView, ProbedPods, read_pods};
+use crate::engine::condition::Condition;
 use crate::engine::removal::holds_if;
 use crate::engine::{Maintenance, ProbeAnswers, RemovalRequest};
-use crate::model::{Known, Objection, PodName, Rule, Verdict};
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Step, Undo, When};
+use crate::model::{Known, Objection, Rule, Verdict};
+use crate::plan::{AppliedWhen, Step, Undo, When};
 
 /// Value of [`ENABLE`] while a node is down.
 const ALLOCATION_DURING_RESTART: &str = "primaries";
 
 /// Returns the steps and checks around the time for which a node is down.
 pub(super) fn prepare_maintenance(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Maintenance {
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
+    let probed_pods = read_pods(answers.pods, answers.outputs);
     let view = ClusterView::of(&probed_pods);
-    let own = probed_pods.iter().find(|probed| probed.pod.meta.name == request.name.0);
-    let shard_count = own.and_then(|own| Some(view.shards.value()?.count_on(own.name())));
+    let own = probed_pods.named(request.name.as_str());
+    let shard_count = own.and_then(|own| Some(view.shards.value()?.count_on(own.node_name())));
     // Without shards on this node or without another node there is nothing to copy.
-    let (Some(exec_target), false) = (request.any_remaining_pod(), shard_count == Some(0)) else {
+    let (Some(via), false) = (request.any_remaining_server(), shard_count == Some(0)) else {
         return Maintenance::default();
     };
     let settings = match &view.settings {
@@ -38,26 +40,25 @@ pub(super) fn prepare_maintenance(answers: &ProbeAnswers<'_>, request: &RemovalR
     };
     let objections =
         check_allocation_enabled(settings).or_else(|| check_transient_override(settings)).into_iter().collect();
-    let before = settings.persistent.get(ENABLE).cloned().unwrap_or_default();
-    let set = |description: String, value: &Value| {
-        let (pod, container) = exec_target.clone();
-        Effect::Command {
-            pod,
-            container,
-            description,
-            operation: SET_ALLOCATION.with(&[value.as_str().unwrap_or_default()]),
-        }
+    let pod = request.name.as_str();
+    let before = allocation(settings);
+    let description = format!("disable allocation of replicas while {pod} is down");
+    let disable = via.command(description, SET_ALLOCATION.with(&[ALLOCATION_DURING_RESTART]));
+    let enable = via.command("enable allocation of replicas again", SET_ALLOCATION.with(&[before]));
+    let is_set = |value: &str, state| {
+        MaintenanceCheck::Allocation { enable: value.to_owned() }.of(pod, format!("allocation of replicas is {state}"))
     };
-    let disable = set(
-        format!("disable allocation of replicas while {} is down", request.name),
-        &json!(ALLOCATION_DURING_RESTART),
-    );
-    let enable = set("enable allocation of replicas again".to_owned(), &before);
+    let is_enabled = is_set(before, "enabled");
+    let restored = vec![is_enabled.clone(), MaintenanceCheck::Green.of(pod, "cluster health is green")];
+    let undo = Undo::by(enable.clone(), AppliedWhen::Observed(is_enabled.clone()), restored.clone());
+    let restrict = Step::observed(disable, is_set(ALLOCATION_DURING_RESTART, "disabled"), undo, DRAIN_TIMEOUT);
+    let undo = Undo::NotNeeded { why: "it is only needed while the node is down".to_owned() };
+    let restore = Step::observed(enable, is_enabled, undo, DRAIN_TIMEOUT);
     Maintenance {
         objections,
-        before: vec![restrict(disable, enable.clone(), &before)],
-        rejoined_when: vec![node_rejoined(&request.name)],
-        after: vec![restore(enable, &before)],
+        before: vec![restrict],
+        rejoined_when: vec![MaintenanceCheck::Rejoined.of(pod, format!("{pod} has rejoined the cluster"))],
+        after: vec![Step { when: When::UnlessApplied, ensures: restored, ..restore }],
     }
 }
 
@@ -70,62 +71,49 @@ fn check_transient_override(settings: &Settings) -> Option<Objection> {
     })
 }
 
-fn restrict(disable: Effect, enable: Effect, before: &Value) -> Step {
-    let is_disabled = allocation(&json!(ALLOCATION_DURING_RESTART), "allocation of replicas is disabled");
-    let is_enabled = allocation(before, "allocation of replicas is enabled");
-    Step::observed(
-        disable,
-        is_disabled,
-        Undo::by(enable, AppliedWhen::Observed(is_enabled.clone()), vec![is_enabled, cluster_green()]),
-        DRAIN_TIMEOUT,
-    )
+/// The persistent value of [`ENABLE`]; empty if it is not set.
+fn allocation(settings: &Settings) -> &str {
+    settings.persistent.get(ENABLE).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// Restores the previous value once the node has rejoined. Sends nothing when it is restored already.
-fn restore(enable: Effect, before: &Value) -> Step {
-    let is_enabled = allocation(before, "allocation of replicas is enabled");
-    Step {
-        when: When::UnlessApplied,
-        requires: Vec::new(),
-        effect: enable,
-        applied_when: AppliedWhen::Observed(is_enabled.clone()),
-        ensures: vec![is_enabled, cluster_green()],
-        undo: Undo::NotNeeded { why: "it is only needed while the node is down".to_owned() },
-        timeout: DRAIN_TIMEOUT,
+/// The checks around a downtime.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(super) enum MaintenanceCheck {
+    Allocation { enable: String },
+    Green,
+    Rejoined,
+}
+
+impl Condition for MaintenanceCheck {
+    fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        let probed_pods = read_pods(answers.pods, answers.outputs);
+        let view = ClusterView::of(&probed_pods);
+        match self {
+            Self::Allocation { enable } => judge_reported(&view.settings, |settings| {
+                let found = allocation(settings);
+                holds_if(found == enable, || {
+                    format!("{ENABLE} is {}", if found.is_empty() { "not set" } else { found })
+                })
+            }),
+            Self::Green => judge_reported(&view.health, |health| {
+                holds_if(health.status == "green", || format!("cluster health is {}", health.status))
+            }),
+            Self::Rejoined => has_rejoined(pod, &probed_pods, &view),
+        }
     }
 }
 
-fn allocation(value: &Value, description: &str) -> Check {
-    Check::Engine(EngineCheck::new("allocation", &[("enable", value.as_str().unwrap_or_default())], description))
-}
-
-fn cluster_green() -> Check {
-    Check::Engine(EngineCheck::new("green", &[], "cluster health is green"))
-}
-
-fn node_rejoined(pod: &PodName) -> Check {
-    Check::Engine(EngineCheck::new("rejoined", &[("pod", pod.as_str())], format!("{pod} has rejoined the cluster")))
-}
-
-/// Checks that the setting has the desired value.
-pub(super) fn check_allocation(settings: &Settings, check: &EngineCheck) -> Verdict {
-    let found = settings.persistent.get(ENABLE).and_then(Value::as_str).unwrap_or_default();
-    holds_if(found == check.param("enable"), || {
-        format!("{ENABLE} is {}", if found.is_empty() { "not set" } else { found })
-    })
-}
-
 /// Checks that a node is in the cluster, both by its own response and by the node list. A terminating pod does not count.
-pub(super) fn has_rejoined(check: &EngineCheck, probed_pods: &[ProbedPod<'_>], view: &ClusterView) -> Verdict {
-    let name = check.param("pod");
+fn has_rejoined(name: &str, probed_pods: &ProbedPods<'_>, view: &ClusterView) -> Verdict {
     let Some(own) =
         probed_pods.iter().find(|probed| probed.pod.meta.name == name && probed.pod.meta.deleting.is_none())
     else {
         return Verdict::not_yet(format!("{name} is missing or terminating"));
     };
-    match &own.node {
+    match &own.server {
         Err(why) => Verdict::unknown(format!("{name} does not respond yet ({why})")),
-        Ok(node) => holds_if(node.master().is_some() && view.row(own.name()).is_some(), || {
+        Ok(node) => holds_if(node.master().is_some() && view.row(own.node_name()).is_some(), || {
             format!("{name} has not joined the cluster yet")
         }),
     }

@@ -17,6 +17,7 @@ mod watermark;
 #[cfg(test)]
 mod tests;
 
+use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::{Engine, FixedSettings, RemovalMethod, Restart, Resync};
 
@@ -62,7 +63,8 @@ pub(super) const ENGINE: Engine = Engine {
     recognition: &FINGERPRINT,
     probes: |_, _, container| vec![node::probe(container)],
     read: topology::topology,
-    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    removal: RemovalMethod::Steps(removal::removal),
+    conditions: &[judge::<WithId<removal::NodeState>>, judge::<maintenance::MaintenanceCheck>],
     restart: Restart { maintenance: maintenance::prepare_maintenance, ..Restart::PLAIN },
     resync: Resync::Planned(|_, _| {
         crate::engine::Rebuild::by_template("starts a new cluster if only it is in the initial master nodes")

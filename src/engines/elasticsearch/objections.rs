@@ -1,95 +1,73 @@
 //! Reasons not to stop a node: only copies of shards, votes, cluster health.
 
-use super::topology::{ClusterView, ProbedPod, responding_nodes};
+use std::collections::BTreeSet;
+
+use super::topology::{ClusterView, ProbedPod, ProbedPods};
 use crate::model::{Known, Objection, Part, PartCopy, Rule};
 use crate::phrase::count;
 
-/// Collects the objections against stopping one node.
-struct Blockers<'s> {
-    probed: &'s ProbedPod<'s>,
-    found: Vec<Objection>,
-}
-
-impl Blockers<'_> {
-    fn add(&mut self, code: Rule, why: String) {
-        self.found.push(code.transient(why).about(self.probed.pod.name()));
-    }
-
-    fn unknown(&mut self, code: Rule, what: &str, why: &str) {
-        let why = Known::unknown(format!("{what} unknown ({why})"));
-        self.found.push(code.for_now(why).about(self.probed.pod.name()));
-    }
-}
-
 /// Returns the objections against stopping the node of a pod while all others stay as they are.
-pub(super) fn collect(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>], view: &ClusterView) -> Vec<Objection> {
+pub(super) fn collect(probed: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>, view: &ClusterView) -> Vec<Objection> {
     // The role of a node without a response is unknown, which is an objection already.
-    if probed.node.is_err() {
+    if probed.server.is_err() {
         return Vec::new();
     }
-    let mut blockers = Blockers { probed, found: Vec::new() };
-    if probed.has_no_master() {
-        blockers.add(
-            Rule::NoPrimary,
-            "it has no elected master: its data may differ from that of the other nodes".to_owned(),
-        );
-        return blockers.found;
-    }
-    check_masters(probed_pods, &mut blockers);
-    check_health(view, &mut blockers);
-    check_parts_known(view, &mut blockers);
-    blockers.found
+    let found = if probed.has_no_master() {
+        vec![Rule::NoPrimary.transient("it has no elected master: its data may differ from that of the other nodes")]
+    } else {
+        check_masters(probed_pods)
+            .into_iter()
+            .chain(check_health(view))
+            .chain(check_parts_known(probed, view))
+            .collect()
+    };
+    found.into_iter().map(|one| one.about(probed.pod.name())).collect()
 }
 
 /// More than one elected master means a split cluster.
-fn check_masters(probed_pods: &[ProbedPod<'_>], blockers: &mut Blockers<'_>) {
-    let mut known: Vec<&str> = responding_nodes(probed_pods).filter_map(|node| node.master()).collect();
-    known.sort_unstable();
-    known.dedup();
-    if known.len() > 1 {
-        blockers.add(Rule::TwoPrimaries, format!("the nodes report {} different elected masters", known.len()));
-    }
+fn check_masters(probed_pods: &ProbedPods<'_>) -> Option<Objection> {
+    let masters = probed_pods.servers().filter_map(|node| node.master()).collect::<BTreeSet<_>>().len();
+    (masters > 1).then(|| Rule::TwoPrimaries.transient(format!("the nodes report {masters} different elected masters")))
 }
 
-fn check_health(view: &ClusterView, blockers: &mut Blockers<'_>) {
+fn check_health(view: &ClusterView) -> Vec<Objection> {
     let health = match &view.health {
         Known::Value(health) => health,
-        Known::Unknown(why) => return blockers.unknown(Rule::Health, "cluster health is", why),
+        Known::Unknown(why) => return vec![Rule::Health.unknown(format!("cluster health is unknown ({why})"))],
     };
-    let shards = |number: u64| count(number, "shard");
+    let mut found = Vec::new();
     if health.status != "green" {
         let unassigned = match health.unassigned_shards {
             0 => String::new(),
-            some => format!(": {} unassigned", shards(some)),
+            some => format!(": {} unassigned", count(some, "shard")),
         };
-        blockers.add(Rule::Health, format!("cluster health is {}{unassigned}", health.status));
+        found.push(Rule::Health.transient(format!("cluster health is {}{unassigned}", health.status)));
     }
-    if health.relocating_shards > 0 {
-        blockers.add(Rule::DataMoving, format!("{} relocating to other nodes", shards_are(health.relocating_shards)));
+    let moving =
+        [(health.relocating_shards, "relocating to other nodes"), (health.initializing_shards, "initializing")];
+    for (number, state) in moving.into_iter().filter(|(number, _)| *number > 0) {
+        found.push(Rule::DataMoving.transient(format!("{} {state}", shards_are(number))));
     }
-    if health.initializing_shards > 0 {
-        blockers.add(Rule::DataMoving, format!("{} initializing", shards_are(health.initializing_shards)));
-    }
+    found
 }
 
 fn shards_are(number: u64) -> String {
     format!("{} {}", count(number, "shard"), if number == 1 { "is" } else { "are" })
 }
 
-fn check_parts_known(view: &ClusterView, blockers: &mut Blockers<'_>) {
-    if let Some(why) = view.shards.why() {
-        blockers.unknown(Rule::LastCopy, "the location of the shards is", why);
-    }
-    if let Some(why) = view.coordination.why().or(view.nodes.why()) {
-        blockers.unknown(Rule::Quorum, "the voting configuration is", why);
-    } else if view.row(blockers.probed.name()).is_none() {
-        blockers.unknown(Rule::Quorum, "whether the node votes is", "the master does not list this node");
-    }
+fn check_parts_known(probed: &ProbedPod<'_>, view: &ClusterView) -> impl Iterator<Item = Objection> {
+    let shards = view.shards.why().map(|why| format!("the location of the shards is unknown ({why})"));
+    let voters =
+        view.coordination.why().or(view.nodes.why()).map(|why| format!("the voting configuration is unknown ({why})"));
+    let unlisted = "whether the node votes is unknown (the master does not list this node)";
+    let votes = voters.or_else(|| view.row(probed.node_name()).is_none().then(|| unlisted.to_owned()));
+    shards.map(|why| Rule::LastCopy.unknown(why)).into_iter().chain(votes.map(|why| Rule::Quorum.unknown(why)))
 }
 
 /// Returns the shards, and the voters of the current and of the next voting configuration.
-pub(super) fn parts(probed_pods: &[ProbedPod<'_>], view: &ClusterView) -> Vec<Part> {
-    let pod_of = |node: &str| probed_pods.iter().find(|probed| probed.name() == node).map(|probed| probed.pod.name());
+pub(super) fn parts(probed_pods: &ProbedPods<'_>, view: &ClusterView) -> Vec<Part> {
+    let pod_of =
+        |node: &str| probed_pods.iter().find(|probed| probed.node_name() == node).map(|probed| probed.pod.name());
     let mut parts = view.shards.value().map(|shards| shards.parts(pod_of)).unwrap_or_default();
     if let (Known::Value(coordination), Known::Value(rows)) = (&view.coordination, &view.nodes) {
         let vote = |id: &String| {

@@ -1,15 +1,19 @@
 //! Removes a node: moves its shards to other nodes and excludes it from voting first; clears both exclusions afterwards.
 
+use serde::{Deserialize, Serialize};
+
+use super::maintenance::MaintenanceCheck;
 use super::node::{ListedNode, Settings};
 use super::operations::{CLEAR_VOTING_EXCLUSIONS, EXCLUDE_FROM_VOTING, SET_EXCLUSIONS};
-use super::topology::{ClusterView, ProbedPod};
-use super::{maintenance, objections, watermark};
-use crate::engine::removal::{holds_if, last_pod};
+use super::topology::{ClusterView, ProbedPod, ProbedPods, read_pods};
+use super::{objections, watermark};
+use crate::engine::condition::{Condition, WithId};
+use crate::engine::removal::{ClusterAdmin, holds_if, last_pod, observed_undo};
 use crate::engine::shortage::quorum_at_risk;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{ContainerName, Known, Measure, Objection, PodName, Rule, Verdict};
+use crate::model::{Known, Measure, Objection, Rule, Verdict};
 use crate::phrase::{count, few};
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Operation, Step, Timeout, Undo, When};
+use crate::plan::{Check, Step, Timeout, Undo};
 
 /// Names of the nodes that are excluded from shard allocation.
 pub(super) const EXCLUDE: &str = "cluster.routing.allocation.exclude._name";
@@ -25,41 +29,37 @@ const SETTING_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
+    let probed_pods = read_pods(answers.pods, answers.outputs);
     let view = ClusterView::of(&probed_pods);
-    let Some(probed) = probed_pods.iter().find(|probed| probed.pod.meta.name == request.name.0) else {
-        return Removal { objections: vec![unknown("pod not found".to_owned())], ..Removal::default() };
+    let Some(probed) = probed_pods.named(request.name.as_str()) else {
+        return Removal::refused(vec![unknown("pod not found".to_owned())]);
     };
     let mut objections = current_objections(probed, &probed_pods, &view);
-    let removed: Vec<&str> = probed_pods.iter().filter(|one| !request.remains(one.pod)).map(ProbedPod::name).collect();
+    let removed: Vec<&str> =
+        probed_pods.iter().filter(|one| !request.remains(one.pod)).map(ProbedPod::node_name).collect();
     objections.extend(too_few_nodes(&removed, &view));
     objections.extend(check_all_available(&view));
-    objections.extend(check_settings(probed.name(), &view));
-    objections.extend(watermark::objection(probed.name(), &removed, &view));
+    objections.extend(check_settings(probed.node_name(), &view));
+    objections.extend(watermark::objection(probed.node_name(), &removed, &view));
     objections.extend(last_pod(request));
-    let has_no_pod = |node: &ListedNode| probed_pods.iter().all(|one| one.name() != node.name);
-    if probed.node.is_err()
-        && view.row(probed.name()).is_none()
+    let has_no_pod = |node: &ListedNode| probed_pods.iter().all(|one| one.node_name() != node.name);
+    if probed.server.is_err()
+        && view.row(probed.node_name()).is_none()
         && view.nodes.value().is_some_and(|nodes| nodes.iter().any(has_no_pod))
     {
         objections.push(unknown(format!("{} does not respond, and may be one of the listed nodes", request.name)));
     }
-    let Some((pod, container)) = request.any_remaining_pod() else {
-        return Removal { objections, ..Removal::default() };
-    };
-    let excluded =
-        view.settings.value().map(|settings| other_excluded_nodes(settings, probed.name())).unwrap_or_default();
-    let admin = ClusterAdmin { pod, container, removed_pod: &request.name, node: probed.name(), excluded };
-    let is_master_eligible = view.row(probed.name()).is_some_and(|row| row.roles.contains('m'));
-    let vote = is_master_eligible.then(|| admin.exclude_from_voting());
+    let Some(admin) = request.admin(probed.node_name()) else { return Removal::refused(objections) };
+    let others = view.settings.value().map(|settings| other_excluded_nodes(settings, &admin.id)).unwrap_or_default();
+    let (exclude, include) = allocation_steps(&admin, &others);
+    let is_master_eligible = view.row(&admin.id).is_some_and(|row| row.roles.contains('m'));
+    let (exclude_vote, include_vote) = is_master_eligible.then(|| voting_steps(&admin)).unzip();
     Removal {
         objections,
-        before: std::iter::once(admin.exclude()).chain(vote).collect(),
-        still_empty: Some(admin.is_empty()),
-        removed_when: vec![admin.check("removed", "gone from the cluster")],
-        after: std::iter::once(admin.include())
-            .chain(is_master_eligible.then(|| admin.clear_voting_exclusion()))
-            .collect(),
+        before: std::iter::once(request.when_safe(exclude)).chain(exclude_vote).collect(),
+        still_empty: Some(is_empty(&admin)),
+        removed_when: vec![check(&admin, NodeState::Removed, "gone from the cluster")],
+        after: std::iter::once(include).chain(include_vote).collect(),
         ..Removal::default()
     }
 }
@@ -69,7 +69,7 @@ pub(super) fn unknown(measured: String) -> Objection {
 }
 
 /// Adopts the objections of `status`, without the two that the removal itself resolves: only copies and votes.
-fn current_objections(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>], view: &ClusterView) -> Vec<Objection> {
+fn current_objections(probed: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>, view: &ClusterView) -> Vec<Objection> {
     let blockers = objections::collect(probed, probed_pods, view).into_iter();
     let applies = |one: &Objection| !matches!(one.rule, Rule::LastCopy | Rule::Quorum);
     blockers
@@ -177,146 +177,107 @@ fn other_excluded_nodes<'s>(settings: &'s Settings, node: &str) -> Vec<&'s str> 
     excluded(settings).split(',').filter(|name| !name.is_empty() && *name != node).collect()
 }
 
-/// Sends changes through a remaining node.
-struct ClusterAdmin<'a> {
-    pod: ObjectRef,
-    container: ContainerName,
-    removed_pod: &'a PodName,
-    /// The `node.name` of that pod.
-    node: &'a str,
-    /// Other nodes that are excluded from shard allocation.
-    excluded: Vec<&'a str>,
+/// Like [`ClusterAdmin::check`], with the name of the node, which may differ from that of its pod.
+fn check(admin: &ClusterAdmin<'_>, state: NodeState, predicate: &str) -> Check {
+    WithId::new(&admin.id, state).of(admin.name, format!("{} {predicate}", admin.id))
 }
 
-impl ClusterAdmin<'_> {
-    fn check(&self, code: &str, description: &str) -> Check {
-        Check::Engine(EngineCheck::new(code, &[("node", self.node)], format!("{} {description}", self.node)))
-    }
-
-    fn is_empty(&self) -> Check {
-        self.check("empty", "has no shards")
-    }
-
-    fn send(&self, description: String, operation: Operation) -> Effect {
-        Effect::Command { pod: self.pod.clone(), container: self.container.clone(), description, operation }
-    }
-
-    fn set_exclusions(&self, description: String, names: &str) -> Effect {
-        self.send(description, SET_EXCLUSIONS.with(&[names]))
-    }
-
-    /// Excludes the node from shard allocation, so that its shards move to other nodes.
-    fn exclude(&self) -> Step {
-        let names = self.excluded.iter().copied().chain([self.node]).collect::<Vec<_>>().join(",");
-        let is_excluded = self.check("excluded", "is excluded from shard allocation");
-        let is_included = self.check("included", "is no longer excluded from shard allocation");
-        Step {
-            when: When::Always,
-            requires: vec![Check::SafeToRemove { pod: self.removed_pod.clone() }],
-            effect: self.set_exclusions(format!("exclude {} from shard allocation (exclude._name)", self.node), &names),
-            applied_when: AppliedWhen::Observed(is_excluded.clone()),
-            ensures: vec![is_excluded, self.is_empty()],
-            undo: Undo::by(
-                self.set_exclusions(
-                    format!("clear the allocation exclusion of {}", self.node),
-                    &self.excluded.join(","),
-                ),
-                AppliedWhen::Observed(is_included.clone()),
-                vec![is_included],
-            ),
-            timeout: DRAIN_TIMEOUT,
-        }
-    }
-
-    /// Clears the exclusion once the node is removed.
-    fn include(&self) -> Step {
-        let is_included = self.check("included", "is no longer excluded from shard allocation");
-        Step::observed(
-            self.set_exclusions(format!("clear the allocation exclusion of {}", self.node), &self.excluded.join(",")),
-            is_included,
-            Undo::NotNeeded { why: "it is only needed for the removal".to_owned() },
-            SETTING_TIMEOUT,
-        )
-    }
-
-    fn exclude_from_voting(&self) -> Step {
-        let is_excluded = self.check("voting-excluded", "is excluded from voting");
-        let is_included = self.check("voting-included", "is no longer excluded from voting");
-        Step::observed(
-            self.send(
-                format!("exclude {} from voting (voting_config_exclusions)", self.node),
-                EXCLUDE_FROM_VOTING.with(&[self.node]),
-            ),
-            is_excluded,
-            Undo::by(
-                self.clear(format!("clear the voting exclusion of {}", self.node)),
-                AppliedWhen::Observed(is_included.clone()),
-                vec![is_included],
-            ),
-            SETTING_TIMEOUT,
-        )
-    }
-
-    /// Clears the voting exclusion: while it is set, the cluster has fewer voting nodes.
-    fn clear_voting_exclusion(&self) -> Step {
-        let is_included = self.check("voting-included", "is no longer excluded from voting");
-        Step {
-            when: When::Always,
-            requires: Vec::new(),
-            effect: self.clear(format!("clear the voting exclusion of {}", self.node)),
-            applied_when: AppliedWhen::Observed(is_included.clone()),
-            ensures: vec![is_included, self.check("green", "is removed and cluster health is green")],
-            undo: Undo::NotNeeded { why: "it is only needed for the removal".to_owned() },
-            timeout: SETTING_TIMEOUT,
-        }
-    }
-
-    fn clear(&self, description: String) -> Effect {
-        self.send(description, CLEAR_VOTING_EXCLUSIONS.with(&[]))
-    }
+fn is_empty(admin: &ClusterAdmin<'_>) -> Check {
+    check(admin, NodeState::Empty, "has no shards")
 }
 
-/// Evaluates the checks of this engine. Missing information counts as "not yet".
-pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    let view = ClusterView::of(&probed_pods);
-    let name = check.param("node");
-    let verdict = match check.code.as_str() {
-        "excluded" | "included" => view.settings.value().map(|settings| {
-            let is_excluded = excluded(settings).split(',').any(|one| one == name);
-            holds_if(is_excluded == (check.code == "excluded"), || {
-                format!("the allocation exclusion of {name} has not changed yet")
-            })
-        }),
-        "voting-excluded" | "voting-included" => view.coordination.value().map(|coordination| {
-            let exclusion = coordination.voting_config_exclusions.iter().find(|one| one.node_name == name);
-            let changed = holds_if(exclusion.is_some() == (check.code == "voting-excluded"), || {
-                format!("the voting exclusion of {name} has not changed yet")
-            });
-            // The exclusion is listed at once. The node keeps its vote until the other nodes can replace it.
-            let mut voters = coordination.last_committed_config.iter().chain(&coordination.last_accepted_config);
-            let has_vote = exclusion.is_some_and(|exclusion| voters.any(|id| *id == exclusion.node_id));
-            changed.and(holds_if(!has_vote, || format!("{name} is still in the voting configuration")))
-        }),
-        "empty" => view.shards.value().zip(view.health.value()).map(|(shards, health)| {
-            let left = shards.count_on(name);
-            let moving = health.relocating_shards;
-            if left == 0 && moving == 0 {
-                return Verdict::Holds;
+fn only_for_removal() -> Undo {
+    Undo::NotNeeded { why: "it is only needed for the removal".to_owned() }
+}
+
+/// Excludes the node from shard allocation, so that its shards move to other nodes, and clears that once it is removed. The `others`
+/// stay excluded.
+fn allocation_steps(admin: &ClusterAdmin<'_>, others: &[&str]) -> (Step, Step) {
+    let node = admin.id.as_str();
+    let set = |description, names: &[&str]| admin.via.command(description, SET_EXCLUSIONS.with(&[&names.join(",")]));
+    let exclude = set(format!("exclude {node} from shard allocation (exclude._name)"), &[others, &[node]].concat());
+    let clear = set(format!("clear the allocation exclusion of {node}"), others);
+    let is_excluded = check(admin, NodeState::Excluded, "is excluded from shard allocation");
+    let is_included = check(admin, NodeState::Included, "is no longer excluded from shard allocation");
+    let undo = observed_undo(clear.clone(), is_included.clone());
+    let mut exclude = Step::observed(exclude, is_excluded, undo, DRAIN_TIMEOUT);
+    exclude.ensures.push(is_empty(admin));
+    (exclude, Step::observed(clear, is_included, only_for_removal(), SETTING_TIMEOUT))
+}
+
+/// Excludes the node from voting, and clears that once it is removed: until then, the cluster has fewer voting nodes.
+fn voting_steps(admin: &ClusterAdmin<'_>) -> (Step, Step) {
+    let node = admin.id.as_str();
+    let description = format!("exclude {node} from voting (voting_config_exclusions)");
+    let exclude = admin.via.command(description, EXCLUDE_FROM_VOTING.with(&[node]));
+    let clear = admin.via.command(format!("clear the voting exclusion of {node}"), CLEAR_VOTING_EXCLUSIONS.with(&[]));
+    let is_excluded = check(admin, NodeState::VotingExcluded, "is excluded from voting");
+    let is_included = check(admin, NodeState::VotingIncluded, "is no longer excluded from voting");
+    let undo = observed_undo(clear.clone(), is_included.clone());
+    let mut clear = Step::observed(clear, is_included, only_for_removal(), SETTING_TIMEOUT);
+    clear
+        .ensures
+        .push(MaintenanceCheck::Green.of(admin.name, format!("{node} is removed and cluster health is green")));
+    (Step::observed(exclude, is_excluded, undo, SETTING_TIMEOUT), clear)
+}
+
+/// The checks of a removal. The ID is the name of the node.
+#[derive(PartialEq, Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(super) enum NodeState {
+    Excluded,
+    Included,
+    VotingExcluded,
+    VotingIncluded,
+    Empty,
+    Removed,
+}
+
+impl Condition for WithId<NodeState> {
+    fn judge(&self, _: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        let view = ClusterView::of(&read_pods(answers.pods, answers.outputs));
+        let Self { id: name, condition } = self;
+        match condition {
+            NodeState::Excluded | NodeState::Included => judge_reported(&view.settings, |settings| {
+                let is_excluded = excluded(settings).split(',').any(|one| one == name);
+                holds_if(is_excluded == (*condition == NodeState::Excluded), || {
+                    format!("the allocation exclusion of {name} has not changed yet")
+                })
+            }),
+            NodeState::VotingExcluded | NodeState::VotingIncluded => {
+                judge_reported(&view.coordination, |coordination| {
+                    let exclusion = coordination.voting_config_exclusions.iter().find(|one| one.node_name == *name);
+                    let changed = holds_if(exclusion.is_some() == (*condition == NodeState::VotingExcluded), || {
+                        format!("the voting exclusion of {name} has not changed yet")
+                    });
+                    // The exclusion is listed at once. The node keeps its vote until the other nodes can replace it.
+                    let mut voters =
+                        coordination.last_committed_config.iter().chain(&coordination.last_accepted_config);
+                    let has_vote = exclusion.is_some_and(|exclusion| voters.any(|id| *id == exclusion.node_id));
+                    changed.and(holds_if(!has_vote, || format!("{name} is still in the voting configuration")))
+                })
             }
-            let why = format!("{} still on {name}, {moving} relocating", count(left, "shard"));
-            Verdict::measured(why, u64::try_from(left).ok().map(|left| Measure { remaining: left, total: None }))
-        }),
-        "removed" => view.nodes.value().map(|rows| {
-            holds_if(rows.iter().all(|row| row.name != name), || format!("the cluster still lists {name}"))
-        }),
-        "green" => view
-            .health
-            .value()
-            .map(|health| holds_if(health.status == "green", || format!("cluster health is {}", health.status))),
-        "allocation" => view.settings.value().map(|settings| maintenance::check_allocation(settings, check)),
-        "rejoined" => return maintenance::has_rejoined(check, &probed_pods, &view),
-        other => return Verdict::broken(format!("Elasticsearch has no check named {other}")),
-    };
-    verdict.unwrap_or_else(|| Verdict::unknown("the cluster does not report it"))
+            NodeState::Empty => judge_reported(&view.shards, |shards| {
+                judge_reported(&view.health, |health| {
+                    has_no_shards(name, shards.count_on(name), health.relocating_shards)
+                })
+            }),
+            NodeState::Removed => judge_reported(&view.nodes, |rows| {
+                holds_if(rows.iter().all(|row| row.name != *name), || format!("the cluster still lists {name}"))
+            }),
+        }
+    }
+}
+
+fn has_no_shards(name: &str, left: usize, moving: u64) -> Verdict {
+    if left == 0 && moving == 0 {
+        return Verdict::Holds;
+    }
+    let why = format!("{} still on {name}, {moving} relocating", count(left, "shard"));
+    Verdict::measured(why, u64::try_from(left).ok().map(|left| Measure { remaining: left, total: None }))
+}
+
+/// Judges a part of the cluster's state, if it is known.
+pub(super) fn judge_reported<T>(part: &Known<T>, judge: impl FnOnce(&T) -> Verdict) -> Verdict {
+    part.value().map_or_else(|| Verdict::unknown("the cluster does not report it"), judge)
 }

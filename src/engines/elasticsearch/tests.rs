@@ -270,7 +270,7 @@ fn watermark_objections(changes: &[(&str, &str)], remaining: &[&str]) -> Vec<Str
     let outputs: Vec<_> =
         pods.iter().map(|pod| probe_stdout(&pod.meta.name, "elasticsearch", &change(&pod.meta.name))).collect();
     let messages = objection_texts(&removal(&ENGINE, &pods, &outputs, "os-2", remaining)).into_iter();
-    messages.filter_map(|line| line.strip_prefix("fit: ").map(str::to_owned)).collect()
+    messages.filter_map(|line| line.strip_prefix("freeSpace: ").map(str::to_owned)).collect()
 }
 
 #[test]
@@ -326,7 +326,7 @@ fn bodies(steps: &[Step]) -> Vec<String> {
     let mut found = Vec::new();
     for step in steps {
         let Effect::Command { operation, .. } = &step.effect else { panic!("{:?}", step.effect) };
-        let argv = crate::engine::argv(operation).unwrap();
+        let argv = crate::engines::argv(operation).unwrap();
         found.extend(argv.last().cloned());
     }
     found
@@ -418,7 +418,7 @@ fn the_checks_compare_the_setting_with_the_desired_value() {
 
 #[test]
 fn an_excluded_node_is_not_removed_while_it_still_votes() {
-    let check = EngineCheck::new("voting-excluded", &[("node", "os-3")], "");
+    let check = EngineCheck::new("voting-excluded", &[("pod", "os-3"), ("id", "os-3")], "");
     let verdict = |text: &str| judge(&ENGINE, &pods(), &[probe_stdout("os-1", "elasticsearch", text)], &check);
     let excluded = text("left-behind", "os-1");
     assert_eq!(verdict(&excluded), Verdict::Holds);
@@ -443,7 +443,7 @@ fn a_change_is_done_only_if_the_server_confirms_it() {
     use crate::engines::tests::programs::run;
     use crate::model::Outcome;
     let change = |response: &str| {
-        let argv = crate::engine::argv(&super::operations::SET_EXCLUSIONS.with(&[""])).unwrap();
+        let argv = crate::engines::argv(&super::operations::SET_EXCLUSIONS.with(&[""])).unwrap();
         let server = format!("case $* in *:9200/) echo '{{\"name\":\"os-1\"}}' ;; *) {response} ;; esac");
         run(&argv, &[("curl", &server)])
     };

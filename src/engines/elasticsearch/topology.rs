@@ -6,32 +6,28 @@ use super::node::{Coordination, Defaults, Disk, Health, ListedNode, NodeResponse
 use super::removal::holds_data;
 use super::shards::Shards;
 use super::{findings, objections};
-use crate::engine::answer::common_value;
 use crate::engine::peers::unresponsive_peers;
+use crate::engine::probed;
 use crate::model::{ContainerSpec, Known, Member, Pod, ProbeOutput, Role, Sessions, Topology, Workload};
 use crate::phrase::count;
 
 /// A pod and the response of its node.
-pub(super) struct ProbedPod<'a> {
-    pub(super) pod: &'a Pod,
-    /// The node, or why it is unknown.
-    pub(super) node: Result<NodeResponse, String>,
+pub(super) type ProbedPod<'a> = probed::ProbedPod<'a, NodeResponse>;
+pub(super) type ProbedPods<'a> = probed::ProbedPods<'a, NodeResponse>;
+
+pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> ProbedPods<'a> {
+    probed::parse(pods, outputs, NodeResponse::read)
 }
 
-impl<'a> ProbedPod<'a> {
-    /// Parses the responses of all pods.
-    pub(super) fn all(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> Vec<Self> {
-        pods.iter().map(|pod| Self { pod, node: NodeResponse::read(outputs, pod) }).collect()
-    }
-
+impl ProbedPod<'_> {
     /// Name of the pod's node; the name of the pod when the node did not respond.
-    pub(super) fn name(&self) -> &str {
-        self.node.as_ref().map_or(&self.pod.meta.name, |node| &node.root.name)
+    pub(super) fn node_name(&self) -> &str {
+        self.server.as_ref().map_or(&self.pod.meta.name, |node| &node.root.name)
     }
 
     /// Whether the node responded and has no elected master.
     pub(super) fn has_no_master(&self) -> bool {
-        let state = self.node.as_ref().ok().and_then(|node| node.state.value());
+        let state = self.server.as_ref().ok().and_then(|node| node.state.value());
         state.is_some_and(|state| state.master_node.is_none())
     }
 }
@@ -57,12 +53,10 @@ pub(super) struct ClusterView {
 
 impl ClusterView {
     /// Prefers the response of the elected master, then of any node that has one; for each part, the first node that has it.
-    pub(super) fn of(probed_pods: &[ProbedPod<'_>]) -> Self {
-        let mut nodes: Vec<&NodeResponse> =
-            responding_nodes(probed_pods).filter(|node| node.master().is_some()).collect();
+    pub(super) fn of(probed_pods: &ProbedPods<'_>) -> Self {
+        let mut nodes: Vec<&NodeResponse> = probed_pods.servers().filter(|node| node.master().is_some()).collect();
         nodes.sort_by_key(|node| node.id() != node.master());
-        let reason = probed_pods.iter().find_map(|probed| probed.node.as_ref().err());
-        let fallback_reason = reason.map_or("no node has an elected master", String::as_str);
+        let fallback_reason = probed_pods.first_error().unwrap_or("no node has an elected master");
         let shards = |node: &&NodeResponse| match &node.shards {
             Known::Value(text) => Shards::read(text).map_or_else(Known::Unknown, Known::Value),
             Known::Unknown(why) => Known::unknown(why),
@@ -110,19 +104,14 @@ fn first_known<'n, T>(
     Known::Unknown(why.unwrap_or_else(|| fallback_reason.to_owned()))
 }
 
-/// Returns the nodes that responded.
-pub(super) fn responding_nodes<'s>(probed_pods: &'s [ProbedPod<'_>]) -> impl Iterator<Item = &'s NodeResponse> {
-    probed_pods.iter().filter_map(|probed| probed.node.as_ref().ok())
-}
-
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let probed_pods = ProbedPod::all(pods, outputs);
+    let probed_pods = read_pods(pods, outputs);
     let view = ClusterView::of(&probed_pods);
     let product = product(workload, &probed_pods);
     let mut topology = Topology {
-        version: version(&probed_pods),
+        version: probed_pods.version(|node| &node.root.version.number),
         members: probed_pods.iter().map(|probed| member(probed, &view)).collect(),
-        cluster: responding_nodes(&probed_pods).next().map(|node| summary(node, &probed_pods, &view, product)),
+        cluster: probed_pods.servers().next().map(|node| summary(node, &probed_pods, &view, product)),
         title: Some(product.title().to_owned()),
         parts: objections::parts(&probed_pods, &view),
         objections: probed_pods.iter().flat_map(|probed| objections::collect(probed, &probed_pods, &view)).collect(),
@@ -136,13 +125,13 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
 
 fn member(probed: &ProbedPod<'_>, view: &ClusterView) -> Member {
     let pod = probed.pod.name();
-    let listed = view.row(probed.name());
+    let listed = view.row(probed.node_name());
     let letters = |row: &ListedNode| format!("{}{}", row.roles, if view.is_master(row) { "*" } else { "" });
     let share = || Some(view.shards.value()?.share(&listed?.name));
     // A master-eligible node stores the cluster metadata.
     let stores_data =
         Known::or_unknown(listed.map(|row| holds_data(row) || row.roles.contains('m')), "its roles are unknown");
-    let node = match &probed.node {
+    let node = match &probed.server {
         Ok(node) => node,
         // The master's shard list is shown, but the role stays unknown without a response of the node.
         Err(why) => return Member { shown_as: None, share: share(), stores_data, ..Member::unknown(pod, why) },
@@ -194,26 +183,16 @@ impl Product {
 }
 
 /// Determines the product from a response; before any node responds, from the image.
-fn product(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Product {
-    let reported = responding_nodes(probed_pods)
-        .next()
-        .map(|node| node.root.version.distribution.as_deref() == Some("opensearch"));
+fn product(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Product {
+    let reported =
+        probed_pods.servers().next().map(|node| node.root.version.distribution.as_deref() == Some("opensearch"));
     let named = |container: &ContainerSpec| container.image_base().contains("opensearch");
     let is_opensearch = reported.unwrap_or_else(|| workload.template.containers.iter().any(named));
     if is_opensearch { Product::OpenSearch } else { Product::Elasticsearch }
 }
 
-/// The version, if all nodes have the same one.
-fn version(probed_pods: &[ProbedPod<'_>]) -> Known<String> {
-    let probe_error = probed_pods.iter().find_map(|probed| probed.node.as_ref().err());
-    common_value(
-        responding_nodes(probed_pods).map(|node| node.root.version.number.as_str()),
-        probe_error.map(String::as_str),
-    )
-}
-
 /// Summarizes the cluster: "cluster logs green, elected master es-1, 3 nodes, 12 shards".
-fn summary(node: &NodeResponse, probed_pods: &[ProbedPod<'_>], view: &ClusterView, product: Product) -> String {
+fn summary(node: &NodeResponse, probed_pods: &ProbedPods<'_>, view: &ClusterView, product: Product) -> String {
     let mut parts = vec![match view.health.value() {
         Some(health) => format!("cluster {} {}", node.root.cluster_name, health.status),
         None => format!("cluster {}", node.root.cluster_name),
@@ -221,7 +200,8 @@ fn summary(node: &NodeResponse, probed_pods: &[ProbedPod<'_>], view: &ClusterVie
     let leader = view.nodes.value().and_then(|rows| rows.iter().find(|row| view.is_master(row)));
     parts.extend(leader.map(|row| format!("elected {} {}", product.master(), row.name)));
     if let Some(rows) = view.nodes.value() {
-        let elsewhere = rows.iter().filter(|row| !probed_pods.iter().any(|probed| probed.name() == row.name)).count();
+        let elsewhere =
+            rows.iter().filter(|row| !probed_pods.iter().any(|probed| probed.node_name() == row.name)).count();
         let elsewhere = if elsewhere == 0 { String::new() } else { format!(" ({elsewhere} of other StatefulSets)") };
         parts.push(format!("{}{elsewhere}", count(rows.len(), "node")));
     }

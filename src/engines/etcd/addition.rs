@@ -1,13 +1,18 @@
 //! Adds a member as a learner, and promotes it when it has caught up. A learner has no vote, so a pod that fails to start costs no quorum.
 
+use serde::{Deserialize, Serialize};
+
 use super::client::{self, ADD_LEARNER, PROMOTE_LEARNER, REMOVE_LEARNER};
+use super::removal::{belongs_to, judge_members};
 use super::status::host;
-use super::topology::{ProbedPod, member_list};
+use super::topology::{member_list, read_pods};
+use crate::engine::condition::Condition;
 use crate::engine::operation::Definition;
+use crate::engine::removal::{holds_if, observed_undo};
 use crate::engine::{Addition, AdditionRequest, OldVolume, ProbeAnswers};
-use crate::model::{Objection, Rule, is_at};
+use crate::model::{Objection, Rule, Verdict, is_at};
 use crate::phrase::count;
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Step, Timeout, Undo, When};
+use crate::plan::{Step, Timeout, Undo, When};
 
 /// After a membership change, etcd refuses another one for some seconds.
 const TIMEOUT: Timeout = Timeout::seconds(60);
@@ -15,7 +20,7 @@ const TIMEOUT: Timeout = Timeout::seconds(60);
 /// Returns the steps and objections of an addition.
 pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
     let name = request.name.as_str();
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
+    let probed_pods = read_pods(answers.pods, answers.outputs);
     let members = member_list(&probed_pods).unwrap_or_default();
     let is_of = |pod: &str, url: &str| is_at(&request.workload.meta.namespace, pod, None, host(url));
     let listed = members.iter().find(|member| member.peer_urls.iter().any(|url| is_of(name, url)));
@@ -42,30 +47,52 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
     if let Some(objection) = check_joins(request, size).filter(|_| !has_started) {
         return addition.refuse(objection);
     }
-    let poll = |description: String, definition: &Definition, arguments: &[&str]| Effect::Poll {
-        pod: server.pod.clone(),
-        container: server.container.clone(),
-        description,
-        operation: definition.with(&[&[client::client(request.workload, &server.container)], arguments].concat()),
+    let poll = |description: String, definition: &Definition, arguments: &[&str]| {
+        let client = client::client(request.workload, &server.container);
+        server.poll(description, definition.with(&[&[client], arguments].concat()))
     };
-    let check = |code, state| Check::Engine(EngineCheck::new(code, &[("pod", name)], format!("{name} is {state}")));
-    let is_listed = check("listed", "in the member list");
+    let check = |condition: AdditionCheck, state| condition.of(name, format!("{name} is {state}"));
+    let is_listed = check(AdditionCheck::Listed, "in the member list");
     if listed.is_none() {
-        let removed = check("removed", "no longer in the member list");
+        let removed = check(AdditionCheck::Unlisted, "no longer in the member list");
         let remove = poll(format!("remove the learner {name} (member remove)"), &REMOVE_LEARNER, &[address]);
-        let undo = Undo::by(remove, AppliedWhen::Observed(removed.clone()), vec![removed]);
+        let undo = observed_undo(remove, removed);
         let add = poll(format!("add {name} as a learner (member add)"), &ADD_LEARNER, &[name, scheme, address]);
         addition.before.push(Step::observed(add, is_listed.clone(), undo, TIMEOUT));
     }
     if listed.is_none_or(|member| member.is_learner) {
         let description = format!("promote the learner {name} when it has caught up (member promote)");
         let undo = Undo::Impossible { why: "only a removal takes its vote away".to_owned() };
-        let step =
-            Step::observed(poll(description, &PROMOTE_LEARNER, &[address]), check("voter", "a voter"), undo, TIMEOUT);
+        let step = Step::observed(
+            poll(description, &PROMOTE_LEARNER, &[address]),
+            check(AdditionCheck::Voter, "a voter"),
+            undo,
+            TIMEOUT,
+        );
         // etcdctl can fail after the promotion. The executor looks for the result between attempts only if a step requires something.
         addition.after.push(Step { when: When::UnlessApplied, requires: vec![is_listed], ..step });
     }
     addition
+}
+
+/// The checks of an addition. The member has no ID yet, so it is found by the name of its pod.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(super) enum AdditionCheck {
+    Listed,
+    Voter,
+    Unlisted,
+}
+
+impl Condition for AdditionCheck {
+    fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        judge_members(answers, |members| match (self, members.iter().find(|member| belongs_to(member, pod, answers))) {
+            (Self::Listed, Some(_)) | (Self::Unlisted, None) => Verdict::Holds,
+            (Self::Voter, Some(member)) => holds_if(member.is_voter, || format!("{pod} is still a learner")),
+            (Self::Listed | Self::Voter, None) => Verdict::not_yet(format!("the cluster does not list {pod}")),
+            (Self::Unlisted, Some(_)) => Verdict::not_yet(format!("the cluster still lists {pod}")),
+        })
+    }
 }
 
 /// Refuses unless the pod template makes an empty member join a cluster that then has `size` members.

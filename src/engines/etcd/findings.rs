@@ -3,21 +3,21 @@
 use std::collections::BTreeSet;
 
 use super::removal::REJOIN_HINT;
-use super::topology::ProbedPod;
+use super::topology::ProbedPods;
 use crate::engine::addition::scale_back_command;
 use crate::engine::answer::one_line;
 use crate::engine::voting_group::{Membership, RaftRole, VotingGroup, is_majority};
 use crate::model::{Code, Finding, Known, Severity, Workload};
 
 /// Returns all findings of the cluster.
-pub(super) fn collect(workload: &Workload, probed_pods: &[ProbedPod<'_>], group: &VotingGroup<'_>) -> Vec<Finding> {
+pub(super) fn collect(workload: &Workload, probed_pods: &ProbedPods<'_>, group: &VotingGroup<'_>) -> Vec<Finding> {
     alarms(workload, probed_pods).into_iter().chain(learners(group)).collect()
 }
 
 /// Completes the findings of pods that are not in the member list, as after a removal and `kubectl scale`.
 pub(super) fn explain_unlisted(
     workload: &Workload,
-    probed_pods: &[ProbedPod<'_>],
+    probed_pods: &ProbedPods<'_>,
     group: &VotingGroup<'_>,
     findings: &mut [Finding],
 ) {
@@ -30,7 +30,7 @@ pub(super) fn explain_unlisted(
     }
     let log = |is_unlisted| {
         let pods = probed_pods.iter().filter(|probed| unlisted.contains(&probed.pod.name()) == is_unlisted);
-        pods.filter_map(|probed| Some(probed.status.as_ref().ok()?.raft_applied_index)).max()
+        pods.filter_map(|probed| Some(probed.server()?.raft_applied_index)).max()
     };
     let is_log_shorter = log(true) < log(false);
     let is_unlisted = |finding: &&mut Finding| {
@@ -51,8 +51,8 @@ pub(super) fn explain_unlisted(
 }
 
 /// Alarms apply to the whole cluster, and every member reports them.
-fn alarms(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
-    let errors = probed_pods.iter().filter_map(|probed| probed.status.as_ref().ok()).flat_map(|status| &status.errors);
+fn alarms(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
+    let errors = probed_pods.servers().flat_map(|status| &status.errors);
     let raised: BTreeSet<&str> = errors.filter_map(|error| Some(error.split_once("alarm:")?.1.trim())).collect();
     let finding = |alarm: &str| {
         Finding::new(

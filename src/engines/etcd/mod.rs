@@ -15,6 +15,7 @@ mod topology;
 #[cfg(test)]
 mod tests;
 
+use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::{AdditionMethod, Engine, Joining, Operations, RemovalMethod, Resync};
 
@@ -37,7 +38,8 @@ pub(super) const ENGINE: Engine = Engine {
     recognition: &FINGERPRINT,
     probes: |workload, _, container| client::probes(workload, container),
     read: topology::topology,
-    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    removal: RemovalMethod::Steps(removal::removal),
+    conditions: &[judge::<WithId<removal::RemovalCheck>>, judge::<addition::AdditionCheck>],
     leader_transfer_hint: Some(
         "to move the leader anyway, run `etcdctl move-leader ID` in the leader's pod; `etcdctl member list` \
               shows the IDs",

@@ -3,12 +3,16 @@
 //! The process of a removed member exits immediately, and the kubelet restarts its container until the pod is deleted. So the pod does not
 //! respond any more, and the member lists of the others show that the member is removed.
 
+use serde::{Deserialize, Serialize};
+
 use super::client;
-use super::topology::{ProbedPod, voting_group};
+use super::topology::{read_pods, voting_group};
+use crate::engine::condition::{Condition, WithId};
+use crate::engine::removal::holds_if;
 use crate::engine::voting_group::{RaftRole, VotingGroup, VotingMember};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Pod, Verdict, is_at};
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo, When};
+use crate::plan::{Check, Step, Timeout, Undo, When};
 
 /// After a membership change, etcd refuses to remove another member for some seconds.
 const TIMEOUT: Timeout = Timeout::seconds(60);
@@ -19,14 +23,15 @@ pub(super) const REJOIN_HINT: &str = "a removed member can rejoin only as a new 
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let group = voting_group(&ProbedPod::all(answers.pods, answers.outputs));
+    let group = voting_group(&read_pods(answers.pods, answers.outputs));
     let objections = group.removal_objections(request);
     let Some(pod) = group.report(&request.name).map(|own| own.pod) else {
-        return Removal { objections, ..Removal::default() };
+        return Removal::refused(objections);
     };
     let member = group.member_of(pod);
-    let steps = member
-        .map(|member| transfer_leadership(&group, request, pod).into_iter().chain(remove_member(request, pod, member)));
+    let steps = member.map(|member| {
+        transfer_leadership(&group, request, pod, member).into_iter().chain(remove_member(request, member))
+    });
     let after = member.and_then(|member| remove_rejoined(request, pod, member));
     let id = member.map(|member| member.id.as_str()).unwrap_or_default();
     Removal {
@@ -44,107 +49,95 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 fn removed_check(pod: &Pod, id: &str) -> Check {
     let name = &pod.meta.name;
     let description = format!("{name} is no longer in the member list");
-    Check::Engine(EngineCheck::new("removed", &[("pod", name), ("id", id)], description))
+    WithId::new(id, RemovalCheck::Removed).of(name, description)
 }
 
 /// Moves the leader to a remaining member. Only the leader itself accepts this command.
-fn transfer_leadership(group: &VotingGroup<'_>, request: &RemovalRequest<'_>, pod: &Pod) -> Option<Step> {
+fn transfer_leadership(
+    group: &VotingGroup<'_>,
+    request: &RemovalRequest<'_>,
+    pod: &Pod,
+    member: &VotingMember,
+) -> Option<Step> {
     if !group.is_leader(&pod.meta.name) {
         return None;
     }
     let next =
         group.reports.iter().find(|report| report.role == Ok(RaftRole::Follower) && request.remains(report.pod))?;
     let (from, to) = (&pod.meta.name, &next.pod.meta.name);
-    let not_leader = EngineCheck::new("not-leader", &[("pod", from)], format!("{from} is not the leader"));
-    let container = request.container.clone()?;
-    Some(Step {
-        when: When::UnlessApplied,
-        requires: vec![Check::SafeToRemove { pod: pod.name() }],
-        effect: Effect::Command {
-            pod: ObjectRef::of(&pod.meta),
-            description: format!("move the leader from {from} to {to} (move-leader)"),
-            operation: client::change(&client::MOVE_LEADER, request.workload, &container, next.id.as_deref()?),
-            container,
-        },
-        applied_when: AppliedWhen::Observed(Check::Engine(not_leader.clone())),
-        ensures: vec![Check::Engine(not_leader)],
-        undo: Undo::NotNeeded { why: "clients do not depend on the leader".to_owned() },
-        timeout: TIMEOUT,
-    })
+    let not_leader = WithId::new(&member.id, RemovalCheck::NotLeader).of(from, format!("{from} is not the leader"));
+    let own = request.own_server(pod)?;
+    let operation = client::change(&client::MOVE_LEADER, request.workload, &own.container, next.id.as_deref()?);
+    let effect = own.command(format!("move the leader from {from} to {to} (move-leader)"), operation);
+    let undo = Undo::NotNeeded { why: "clients do not depend on the leader".to_owned() };
+    Some(request.when_safe(Step { when: When::UnlessApplied, ..Step::observed(effect, not_leader, undo, TIMEOUT) }))
 }
 
 /// Removes the member through a remaining one.
-fn remove_member(request: &RemovalRequest<'_>, pod: &Pod, member: &VotingMember) -> Option<Step> {
-    let (exec_pod, container) = request.any_remaining_pod()?;
-    let description = format!("member {} is no longer in the member list", member.id);
+fn remove_member(request: &RemovalRequest<'_>, member: &VotingMember) -> Option<Step> {
+    let (via, name, id) = (request.any_remaining_server()?, request.name.as_str(), &member.id);
     let removed =
-        Check::Engine(EngineCheck::new("id-removed", &[("pod", &pod.meta.name), ("id", &member.id)], description));
-    Some(Step {
-        when: When::Always,
-        requires: vec![Check::SafeToRemove { pod: pod.name() }],
-        effect: Effect::Poll {
-            pod: exec_pod,
-            description: format!("remove {} from the cluster (member remove {})", pod.meta.name, member.id),
-            operation: client::change(&client::REMOVE_MEMBER, request.workload, &container, &member.id),
-            container,
-        },
-        applied_when: AppliedWhen::Observed(removed.clone()),
-        ensures: vec![removed],
-        undo: Undo::Impossible { why: "it can rejoin only as a new, empty member".to_owned() },
-        timeout: TIMEOUT,
-    })
+        WithId::new(id, RemovalCheck::IdRemoved).of(name, format!("member {id} is no longer in the member list"));
+    let operation = client::change(&client::REMOVE_MEMBER, request.workload, &via.container, id);
+    let effect = via.poll(format!("remove {name} from the cluster (member remove {id})"), operation);
+    let undo = Undo::Impossible { why: "it can rejoin only as a new, empty member".to_owned() };
+    Some(request.when_safe(Step::observed(effect, removed, undo, TIMEOUT)))
 }
 
 /// Removes the member again if its container has restarted, and has added a new member, before the pod was deleted.
 fn remove_rejoined(request: &RemovalRequest<'_>, pod: &Pod, member: &VotingMember) -> Option<Step> {
-    let (exec_pod, container) = request.any_remaining_pod()?;
     // An IP address may belong to another member by then.
     let host = member.hosts.first().filter(|host| host.starts_with(&pod.meta.name) && pod.is_host(host))?;
-    let effect = Effect::Poll {
-        pod: exec_pod,
-        container,
-        description: format!("make sure that {} has not rejoined as a new member", pod.meta.name),
-        operation: client::REMOVE_REJOINED.with(&[host]),
-    };
+    let description = format!("make sure that {} has not rejoined as a new member", pod.meta.name);
+    let effect = request.any_remaining_server()?.poll(description, client::REMOVE_REJOINED.with(&[host]));
     let undo = Undo::NotNeeded { why: "it only repeats an earlier step".to_owned() };
     Some(Step { when: When::UnlessApplied, ..Step::observed(effect, removed_check(pod, &member.id), undo, TIMEOUT) })
 }
 
 /// Whether a member has the host name of a pod, which may no longer exist.
-fn belongs_to(member: &VotingMember, pod: &str, answers: &ProbeAnswers<'_>) -> bool {
+pub(super) fn belongs_to(member: &VotingMember, pod: &str, answers: &ProbeAnswers<'_>) -> bool {
     let namespace = answers.pods.first().map(|other| &other.meta.namespace);
     namespace.is_some_and(|namespace| member.hosts.iter().any(|host| is_at(namespace, pod, None, host)))
 }
 
-/// Evaluates the checks of a removal. Without a leader the member list may be stale.
-pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-    let group = voting_group(&ProbedPod::all(answers.pods, answers.outputs));
-    let name = check.param("pod");
+/// The checks of a removal.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(super) enum RemovalCheck {
+    NotLeader,
+    IdRemoved,
+    /// No member has its ID or the host name of its pod.
+    Removed,
+}
+
+impl Condition for WithId<RemovalCheck> {
+    fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        let none_is = |is_own: &dyn Fn(&VotingMember) -> bool| {
+            judge_members(answers, |members| {
+                holds_if(!members.iter().any(is_own), || format!("the cluster still lists {pod}"))
+            })
+        };
+        match self.condition {
+            RemovalCheck::NotLeader => {
+                judge_group(answers, |group| holds_if(!group.is_leader(pod), || format!("{pod} is still the leader")))
+            }
+            RemovalCheck::IdRemoved => none_is(&|member| member.id == self.id),
+            RemovalCheck::Removed => none_is(&|member| member.id == self.id || belongs_to(member, pod, answers)),
+        }
+    }
+}
+
+/// Without a leader, the view of the members may be stale.
+fn judge_group(answers: &ProbeAnswers<'_>, judge: impl FnOnce(&VotingGroup<'_>) -> Verdict) -> Verdict {
+    let group = voting_group(&read_pods(answers.pods, answers.outputs));
     let has_leader =
         group.reports.iter().any(|report| matches!(report.role, Ok(RaftRole::Leader | RaftRole::Follower)));
-    match check.code.as_str() {
-        _ if !has_leader => Verdict::unknown("no member reports a leader"),
-        "not-leader" if group.is_leader(name) => Verdict::not_yet(format!("{name} is still the leader")),
-        "not-leader" => Verdict::Holds,
-        code @ ("removed" | "id-removed") => match group.members.value() {
-            None => Verdict::unknown("no member returns the member list"),
-            Some(members)
-                if members.iter().any(|member| {
-                    member.id == check.param("id") || (code == "removed" && belongs_to(member, name, answers))
-                }) =>
-            {
-                Verdict::not_yet(format!("the cluster still lists {name}"))
-            }
-            Some(_) => Verdict::Holds,
-        },
-        code @ ("listed" | "voter") => match group.members.value() {
-            None => Verdict::unknown("no member returns the member list"),
-            Some(members) => match members.iter().find(|member| belongs_to(member, name, answers)) {
-                Some(member) if member.is_voter || code == "listed" => Verdict::Holds,
-                Some(_) => Verdict::not_yet(format!("{name} is still a learner")),
-                None => Verdict::not_yet(format!("the cluster does not list {name}")),
-            },
-        },
-        other => Verdict::broken(format!("etcd has no check named {other}")),
-    }
+    if has_leader { judge(&group) } else { Verdict::unknown("no member reports a leader") }
+}
+
+pub(super) fn judge_members(answers: &ProbeAnswers<'_>, judge: impl FnOnce(&[VotingMember]) -> Verdict) -> Verdict {
+    judge_group(answers, |group| match group.members.value() {
+        Some(members) => judge(members),
+        None => Verdict::unknown("no member returns the member list"),
+    })
 }

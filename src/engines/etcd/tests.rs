@@ -134,14 +134,14 @@ fn command(step: &Step) -> (&str, String) {
     let (Effect::Command { pod, operation, .. } | Effect::Poll { pod, operation, .. }) = &step.effect else {
         panic!("{}", step.effect)
     };
-    let argv = crate::engine::argv(operation).unwrap();
+    let argv = crate::engines::argv(operation).unwrap();
     (pod.name.as_str(), argv[3..].join(" "))
 }
 
 #[test]
 fn the_leader_moves_before_its_member_is_removed_through_another_one() {
     let removal = plan_removal("healthy", &THREE);
-    let too_small = "quorum: 2 members would remain (at least 3 members must remain to survive the loss of one)";
+    let too_small = "tolerance: 2 members would remain (at least 3 members must remain to survive the loss of one)";
     assert_eq!(objection_texts(&removal), [too_small]);
     let [lead, remove] = removal.before.as_slice() else { panic!("two steps") };
     assert_eq!(command(lead), ("etcd-2", "move-leader 74de88bbe8d36a59".to_owned()));
@@ -196,7 +196,7 @@ fn etcdctl_runs_without_a_shell_unless_variables_need_translation() {
 #[test]
 fn only_the_member_with_the_host_of_the_removed_pod_is_removed_again() {
     use crate::model::Outcome;
-    let argv = crate::engine::argv(&super::client::REMOVE_REJOINED.with(&["etcd-1.etcd"])).unwrap();
+    let argv = crate::engines::argv(&super::client::REMOVE_REJOINED.with(&["etcd-1.etcd"])).unwrap();
     let list =
         "a1, started, etcd-11, http://etcd-11.etcd:2380, , false\nb2, unstarted, , http://etcd-1.etcd:2380, , false";
     let etcdctl = format!(r#"if [ "$3" = list ]; then echo '{list}'; else echo "Error: $3 $4"; exit 1; fi"#);

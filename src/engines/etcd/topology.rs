@@ -6,7 +6,7 @@ use super::client::{Query, output_of};
 use super::findings;
 use super::removal::REJOIN_HINT;
 use super::status::{ListedMember, Status, hex, host};
-use crate::engine::answer::common_value;
+use crate::engine::probed;
 use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember};
 use crate::model::{Known, Member, Pod, ProbeOutput, Topology, Workload};
 
@@ -14,26 +14,24 @@ use crate::model::{Known, Member, Pod, ProbeOutput, Topology, Workload};
 const ROLE_NAMES: RoleNames =
     RoleNames { leader: "leader", follower: "follower", learner: "learner", unlisted_hint: REJOIN_HINT };
 
-/// A pod and the output of its member.
-pub(super) struct ProbedPod<'a> {
-    pub(super) pod: &'a Pod,
-    pub(super) status: Result<Status, String>,
+/// A pod and the status of its member.
+pub(super) type ProbedPod<'a> = probed::ProbedPod<'a, Status, Details>;
+pub(super) type ProbedPods<'a> = probed::ProbedPods<'a, Status, Details>;
+
+pub(super) struct Details {
     members: Result<Vec<ListedMember>, String>,
 }
 
-impl<'a> ProbedPod<'a> {
-    /// Parses the output of all pods.
-    pub(super) fn all(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> Vec<Self> {
-        let read = |pod: &&'a Pod| Self {
-            pod,
-            status: output_of(outputs, pod, Query::Status).and_then(|text| Status::read(text, pod)),
-            members: output_of(outputs, pod, Query::Members).and_then(ListedMember::all),
-        };
-        pods.iter().map(read).collect()
-    }
+pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> ProbedPods<'a> {
+    let statuses =
+        probed::parse(pods, outputs, |outputs, pod| Status::read(output_of(outputs, pod, Query::Status)?, pod));
+    statuses
+        .with_details(|pod| Details { members: output_of(outputs, pod, Query::Members).and_then(ListedMember::all) })
+}
 
+impl ProbedPod<'_> {
     fn role(&self) -> Result<RaftRole, String> {
-        self.status.as_ref().map_err(Clone::clone).map(|status| match status.leader {
+        self.answer().map(|status| match status.leader {
             0 => RaftRole::NoLeader,
             leader if leader == status.header.member_id => RaftRole::Leader,
             _ if status.is_learner => RaftRole::Learner,
@@ -53,19 +51,20 @@ impl<'a> ProbedPod<'a> {
 }
 
 /// Returns the most current member list, or why there is none.
-pub(super) fn member_list<'p>(probed_pods: &'p [ProbedPod<'_>]) -> Result<&'p [ListedMember], &'p str> {
+pub(super) fn member_list<'p>(probed_pods: &'p ProbedPods<'_>) -> Result<&'p [ListedMember], &'p str> {
     // Of two leaders, that with the shorter log has probably started empty.
-    let log = |probed: &ProbedPod<'_>| Reverse(probed.status.as_ref().ok().map(|status| status.raft_applied_index));
-    let freshest = probed_pods.iter().min_by_key(|probed| (probed.members.is_err(), probed.rank(), log(probed)));
-    freshest.ok_or("no pods")?.members.as_deref().map_err(String::as_str)
+    let log = |probed: &ProbedPod<'_>| Reverse(probed.server().map(|status| status.raft_applied_index));
+    let freshest =
+        probed_pods.iter().min_by_key(|probed| (probed.details.members.is_err(), probed.rank(), log(probed)));
+    freshest.ok_or("no pods")?.details.members.as_deref().map_err(String::as_str)
 }
 
 /// Determines the voting members from the most current member list.
-pub(super) fn voting_group<'a>(probed_pods: &[ProbedPod<'a>]) -> VotingGroup<'a> {
+pub(super) fn voting_group<'a>(probed_pods: &ProbedPods<'a>) -> VotingGroup<'a> {
     let members: Known<Vec<VotingMember>> = member_list(probed_pods)
         .map_or_else(Known::unknown, |rows| Known::Value(rows.iter().map(voting_member).collect()));
     let report = |probed: &ProbedPod<'a>| {
-        let id = probed.status.as_ref().ok().map(|status| hex(status.header.member_id));
+        let id = probed.server().map(|status| hex(status.header.member_id));
         let member = members.value().into_iter().flatten().find(|member| Some(&member.id) == id.as_ref());
         let is_at = |pod: &Pod| member.is_some_and(|member| member.hosts.iter().any(|host| pod.is_host(host)));
         // ETCDCTL_ENDPOINTS may name a Service, or another member.
@@ -95,18 +94,16 @@ fn voting_member(row: &ListedMember) -> VotingMember {
 }
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let probed_pods = ProbedPod::all(pods, outputs);
-    let answers = || probed_pods.iter().filter_map(|probed| probed.status.as_ref().ok());
-    let probe_error = probed_pods.iter().find_map(|probed| probed.status.as_ref().err());
-    let version = common_value(answers().map(|status| status.version.as_str()), probe_error.map(String::as_str));
+    let probed_pods = read_pods(pods, outputs);
+    let version = probed_pods.version(|status| &status.version);
     let group = voting_group(&probed_pods);
     let mut topology = group.topology(workload, version);
     for (member, probed) in topology.members.iter_mut().zip(&probed_pods) {
-        if let Ok(status) = &probed.status {
+        if let Ok(status) = &probed.server {
             add_details(member, status);
         }
     }
-    let id = answers().next().map(|status| format!("cluster {}", hex(status.header.cluster_id)));
+    let id = probed_pods.servers().next().map(|status| format!("cluster {}", hex(status.header.cluster_id)));
     topology.cluster = Some(id.into_iter().chain(topology.cluster).collect::<Vec<_>>().join(", "))
         .filter(|summary| !summary.is_empty());
     findings::explain_unlisted(workload, &probed_pods, &group, &mut topology.findings);

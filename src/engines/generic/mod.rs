@@ -4,12 +4,11 @@
 pub(super) mod hooks;
 
 use crate::engine::fingerprint::Recognition;
-use crate::engine::removal::no_checks;
 use crate::engine::{AdditionMethod, Engine, Evidence, ProbeAnswers, Removal, RemovalMethod, RemovalRequest, answer};
 use crate::model::{
     ContainerName, Known, Lag, Member, Part, PartCopy, Pod, Probe, ProbeOutput, Role, Rule, Topology, Workload,
 };
-use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Effect, Step, Timeout, Undo};
 
 /// Labels in which operators and sidecars publish a member's role.
 const ROLE_LABELS: &[&str] = &[
@@ -32,7 +31,7 @@ pub(super) const ENGINE: Engine = Engine {
     spans_statefulsets: false,
     probes,
     read,
-    removal: RemovalMethod::Steps(removal, no_checks),
+    removal: RemovalMethod::Steps(removal),
     recognition: &AnyWorkload,
     role_probes: &[ROLE_ID],
     without_free_text: |id, text| {
@@ -136,56 +135,45 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
     let invalid: Vec<&String> = declared.into_iter().flatten().filter_map(|command| command.as_ref().err()).collect();
     if let Some(why) = invalid.first() {
         let rule = "a hook must be a command as a JSON array: [\"sh\", \"-c\", \"...\"]";
-        return Removal {
-            objections: vec![Rule::Unsupported.permanent((*why).clone()).limit(rule)],
-            ..Removal::default()
-        };
+        return Removal::refused(vec![Rule::Unsupported.permanent((*why).clone()).limit(rule)]);
     }
     let pod = answers.pods.iter().find(|pod| pod.meta.name == name);
-    let exec_target = pod.map(|pod| ObjectRef::of(&pod.meta)).zip(request.container.clone());
+    let own = pod.and_then(|pod| request.own_server(pod));
     let container_unknown =
-        before.is_some() && exec_target.is_none() || removed.is_some() && request.any_remaining_pod().is_none();
+        before.is_some() && own.is_none() || removed.is_some() && request.any_remaining_server().is_none();
     if container_unknown {
         let measured = "it is unknown in which container to run the hook";
         let rule = "set annotation kubectl-stateful.io/container, or pass --container";
-        return Removal { objections: vec![Rule::Unsupported.unknown(measured).limit(rule)], ..Removal::default() };
+        return Removal::refused(vec![Rule::Unsupported.unknown(measured).limit(rule)]);
     }
-    let undo = match undo_hook.and_then(Result::ok).zip(request.any_remaining_pod()) {
-        Some((argv, (pod, container))) => {
-            let description = format!("run hook-undo-removal for {name} in {}: {argv:?}", pod.name);
+    let undo = match undo_hook.and_then(Result::ok).zip(request.any_remaining_server()) {
+        Some((argv, server)) => {
+            let description = format!("run hook-undo-removal for {name} in {}: {argv:?}", server.pod.name);
             let operation = hooks::HOOK.with(&[hooks::UNDO_REMOVAL, name]);
-            Undo::by(Effect::Command { pod, container, description, operation }, AppliedWhen::Idempotent, Vec::new())
+            Undo::by(server.command(description, operation), AppliedWhen::Idempotent, Vec::new())
         }
         None if request.remaining.is_empty() => {
             Undo::Impossible { why: "no member remains to add it again".to_owned() }
         }
         None => Undo::NotNeeded { why: "hook-undo-removal is not set".to_owned() },
     };
-    let drain = before.and_then(Result::ok).zip(exec_target).map(|(argv, (pod, container))| {
+    let drain = before.and_then(Result::ok).zip(own).map(|(argv, server)| {
         let description = format!("run hook-before-removal in {name}: {argv:?}");
         let operation = hooks::HOOK.with(&[hooks::BEFORE_REMOVAL, name]);
-        let effect = Effect::Command { pod, container, description, operation };
+        let effect = server.command(description, operation);
         step(request, effect, undo)
     });
-    let wait = removed.and_then(Result::ok).zip(request.any_remaining_pod()).map(|(argv, (pod, container))| {
+    let wait = removed.and_then(Result::ok).zip(request.any_remaining_server()).map(|(argv, server)| {
         let description = format!("wait until hook-removed confirms the removal of {name}: {argv:?}");
         let operation = hooks::HOOK.with(&[hooks::REMOVED, name]);
         let undo = Undo::NotNeeded { why: "waiting changes nothing".to_owned() };
-        step(request, Effect::Poll { pod, container, description, operation }, undo)
+        step(request, server.poll(description, operation), undo)
     });
     Removal { before: drain.into_iter().chain(wait).collect(), ..Removal::default() }
 }
 
 fn step(request: &RemovalRequest<'_>, effect: Effect, undo: Undo) -> Step {
-    Step {
-        when: When::Always,
-        requires: vec![Check::SafeToRemove { pod: request.name.clone() }],
-        effect,
-        applied_when: AppliedWhen::Idempotent,
-        ensures: Vec::new(),
-        undo,
-        timeout: DRAIN_TIMEOUT,
-    }
+    request.when_safe(Step::idempotent(effect, undo, DRAIN_TIMEOUT))
 }
 
 /// Reads the role from a pod's labels.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::engine::answer::one_line;
+use crate::engine::probed;
 use crate::engine::script::probe_argv;
 use crate::engine::sections::Sections;
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
@@ -100,48 +101,49 @@ impl Server<'_> {
     }
 }
 
-/// A pod and the output of its server.
-pub(super) struct ProbedPod<'a> {
-    pub(super) pod: &'a Pod,
-    pub(super) server: Result<Server<'a>, String>,
+/// A pod and the state of its server.
+pub(super) type ProbedPod<'a> = probed::ProbedPod<'a, Server<'a>, Details<'a>>;
+pub(super) type ProbedPods<'a> = probed::ProbedPods<'a, Server<'a>, Details<'a>>;
+
+pub(super) struct Details<'a> {
     pub(super) voters: Result<Vec<Voter<'a>>, String>,
 }
 
-impl<'a> ProbedPod<'a> {
-    pub(super) fn all(pods: &[&'a Pod], outputs: &[&'a ProbeOutput]) -> Vec<Self> {
-        let mut all: Vec<Self> = pods.iter().map(|pod| Self::read(pod, outputs)).collect();
-        let ids: Vec<u32> = all.iter().filter_map(Self::id).collect();
-        for probed in &mut all {
-            if let Some(id) = probed.id().filter(|id| ids.iter().filter(|one| *one == id).count() > 1) {
-                probed.server = Err(format!("several pods report broker ID {id}"));
-            }
+pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&'a ProbeOutput]) -> ProbedPods<'a> {
+    let voters = |pod: &Pod| voters(Sections::read(outputs, pod, VOTERS)?.text("voters")?);
+    let mut all = probed::parse(pods, outputs, server).with_details(|pod| Details { voters: voters(pod) });
+    for probed in all.iter_mut() {
+        // Only the other probe shows that a controller responds.
+        if let (Ok(Server { partitions: None, .. }), Err(why)) = (&probed.server, &probed.details.voters) {
+            probed.server = Err(why.clone());
         }
-        all
     }
-
-    fn read(pod: &'a Pod, outputs: &[&'a ProbeOutput]) -> Self {
-        let voters = Sections::read(outputs, pod, VOTERS).and_then(|sections| voters(sections.text("voters")?));
-        let server = Sections::read(outputs, pod, TOPICS).and_then(|sections| {
-            let id = sections.text("id")?.trim().parse().map_err(|_| "its broker ID is unknown")?;
-            let partitions = if sections.text("roles").is_ok_and(|roles| roles.trim() == "controller") {
-                // Only the other probe shows that a controller responds.
-                voters.as_ref().map_err(Clone::clone)?;
-                None
-            } else {
-                Some(partitions(sections.text("topics")?)?)
-            };
-            let optional = |name| sections.text(name).ok().map(str::trim);
-            Ok(Server {
-                id,
-                cluster: optional("cluster"),
-                rack: optional("rack"),
-                partitions,
-                stored_topics: optional("stored").unwrap_or_default(),
-            })
-        });
-        Self { pod, server, voters }
+    let ids: Vec<u32> = all.servers().map(|server| server.id).collect();
+    for probed in all.iter_mut() {
+        if let Some(id) = probed.id().filter(|id| ids.iter().filter(|one| *one == id).count() > 1) {
+            probed.server = Err(format!("several pods report broker ID {id}"));
+        }
     }
+    all
+}
 
+fn server<'a>(outputs: &[&'a ProbeOutput], pod: &Pod) -> Result<Server<'a>, String> {
+    let sections = Sections::read(outputs, pod, TOPICS)?;
+    let optional = |name| sections.text(name).ok().map(str::trim);
+    Ok(Server {
+        id: sections.text("id")?.trim().parse().map_err(|_| "its broker ID is unknown")?,
+        cluster: optional("cluster"),
+        rack: optional("rack"),
+        partitions: if optional("roles") == Some("controller") {
+            None
+        } else {
+            Some(partitions(sections.text("topics")?)?)
+        },
+        stored_topics: optional("stored").unwrap_or_default(),
+    })
+}
+
+impl<'a> ProbedPod<'a> {
     pub(super) fn id(&self) -> Option<u32> {
         self.server.as_ref().ok().map(|server| server.id)
     }
@@ -154,7 +156,7 @@ impl<'a> ProbedPod<'a> {
 
 /// Returns a filter for live brokers. After a broker has died, it is listed as in sync and as leader for some seconds. So while any pod does
 /// not respond, only brokers that respond themselves count.
-pub(super) fn running_brokers(probed_pods: &[ProbedPod<'_>]) -> impl Fn(u32) -> bool {
+pub(super) fn running_brokers(probed_pods: &ProbedPods<'_>) -> impl Fn(u32) -> bool {
     let ids: Vec<u32> = probed_pods.iter().filter_map(ProbedPod::id).collect();
     let all_responded = ids.len() == probed_pods.len();
     move |id| all_responded || ids.contains(&id)

@@ -10,6 +10,7 @@ mod removal;
 mod tests;
 mod topology;
 
+use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::{AdditionMethod, Engine, FixedSettings, Operations, RemovalMethod, Resync};
 
@@ -45,7 +46,8 @@ pub(super) const ENGINE: Engine = Engine {
     recognition: &FINGERPRINT,
     probes: |_, _, container| answers::probes(container),
     read: topology::topology,
-    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    removal: RemovalMethod::Steps(removal::removal),
+    conditions: &[judge::<WithId<removal::BrokerState>>],
     leader_transfer_hint: Some(
         "each partition has its own leader; `kafka-leader-election --election-type preferred` distributes the \
               leaders",

@@ -3,18 +3,21 @@
 
 use std::collections::BTreeSet;
 
-use super::answers::{Partition, ProbedPod, Voter, running_brokers};
+use serde::{Deserialize, Serialize};
+
+use super::answers::{Partition, ProbedPod, ProbedPods, Voter, read_pods, running_brokers};
 use super::assignment::{self, Racks, count_racks};
 use super::topology::{controllers, in_sync};
+use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Parameter::{Json, Number, Word};
-use crate::engine::operation::{Definition, operations};
-use crate::engine::removal::{holds_if, none_remaining, one_per_run};
+use crate::engine::operation::operations;
+use crate::engine::removal::{ClusterAdmin, holds_if, none_remaining, observed_undo, one_per_run};
 use crate::engine::script::change_argv;
 use crate::engine::shortage::check_remaining_voters;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{ContainerName, Known, Objection, Part, Rule, Verdict};
+use crate::model::{Known, Objection, Part, Rule, Verdict};
 use crate::phrase::{bytes, count, few};
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Operation, Process, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, Step, Timeout, Undo, When};
 
 /// Moving large partitions takes hours.
 const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
@@ -41,16 +44,16 @@ operations! {
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let removal = plan(&ProbedPod::all(answers.pods, answers.outputs), request).unwrap_or_else(|why| {
+    let removal = plan(&read_pods(answers.pods, answers.outputs), request).unwrap_or_else(|why| {
         let rule = "the cluster state must be known";
-        Removal { objections: vec![Rule::NotRead.unknown(why).limit(rule)], ..Removal::default() }
+        Removal::refused(vec![Rule::NotRead.unknown(why).limit(rule)])
     });
     Removal { supports_throttle: true, ..removal }
 }
 
 /// Plans a removal, or returns why the cluster state is unknown.
-fn plan(probed_pods: &[ProbedPod<'_>], request: &RemovalRequest<'_>) -> Result<Removal, String> {
-    let own = probed_pods.iter().find(|probed| probed.pod.meta.name == request.name.0).ok_or("pod not found")?;
+fn plan(probed_pods: &ProbedPods<'_>, request: &RemovalRequest<'_>) -> Result<Removal, String> {
+    let own = probed_pods.named(request.name.as_str()).ok_or("pod not found")?;
     let own = own.server.as_ref().map_err(|why| format!("the broker ID of {} is unknown ({why})", request.name))?;
     if let Some(why) = own.hidden_topics() {
         return Err(format!("the partitions of {} are unknown: {why}", request.name));
@@ -62,45 +65,58 @@ fn plan(probed_pods: &[ProbedPod<'_>], request: &RemovalRequest<'_>) -> Result<R
     if own.partitions.is_some() && remaining().next().is_some() && remaining().all(|one| one.partitions().is_none()) {
         let rule = "controllers store no partitions, and serve no clients";
         let last = Rule::PrimaryKept.permanent("no broker would remain").limit(rule);
-        return Ok(Removal { objections: vec![last], ..Removal::default() });
+        return Ok(Removal::refused(vec![last]));
     }
     // Only a broker can reassign partitions.
     let can_send = |probed: &&ProbedPod<'_>| own.partitions.is_none() || probed.partitions().is_some();
-    let reported = remaining().filter(can_send).find_map(|probed| Some((probed, probed.voters.as_ref().ok()?)));
+    let reported = remaining().filter(can_send).find_map(|probed| Some((probed, probed.details.voters.as_ref().ok()?)));
     let (sender, voters) = reported.ok_or("no remaining server reports the cluster state")?;
-    let (pod, container) = request.exec_target(&sender.pod.name()).ok_or("the container of the server is unknown")?;
-    let admin = ClusterAdmin { pod, container, id: own.id, request };
+    let via = request.remaining_server(&sender.pod.name()).ok_or("the container of the server is unknown")?;
+    let admin = ClusterAdmin { via, name: request.name.as_str(), id: own.id.to_string() };
     let mut removal = match &own.partitions {
-        Some(own_view) => drain(&admin, probed_pods, own_view, sender.partitions().unwrap_or_default())?,
+        Some(own_view) => {
+            let partitions = sender.partitions().unwrap_or_default();
+            check_all_listed(request, own.id, own_view, partitions)?;
+            drain(&admin, request, own.id, probed_pods, partitions)
+        }
         None => Removal::default(),
     };
     if let Some(voter) = voters.iter().find(|voter| voter.id == own.id) {
         removal.objections.extend(controller_objections(voter, &controllers(voters, probed_pods), request));
-        removal.before.push(admin.remove_controller(voter));
-        removal.after.insert(0, admin.remove_rejoined_controller(voter));
+        // Other controllers may have failed during the drain.
+        removal.before.push(request.when_safe(remove_controller(&admin, request, voter)));
+        removal.after.insert(0, remove_rejoined_controller(&admin, voter));
     }
     Ok(removal)
 }
 
-/// Plans the removal of the server's broker. `own_view` are the partitions as that broker lists them.
-fn drain(
-    admin: &ClusterAdmin<'_>,
-    probed_pods: &[ProbedPod<'_>],
+/// Fails if the broker `id` lists a partition of its own that the remaining brokers do not.
+fn check_all_listed(
+    request: &RemovalRequest<'_>,
+    id: u32,
     own_view: &[Partition<'_>],
     partitions: &[Partition<'_>],
-) -> Result<Removal, String> {
-    let request = admin.request;
-    let unlisted =
-        |one: &&Partition<'_>| one.is_on(admin.id) && !partitions.iter().any(|other| other.name() == one.name());
-    if let Some(partition) = own_view.iter().find(unlisted) {
-        return Err(format!("{} has {}, which the remaining brokers do not list", request.name, partition.name()));
-    }
+) -> Result<(), String> {
+    let unlisted = |one: &&Partition<'_>| one.is_on(id) && !partitions.iter().any(|other| other.name() == one.name());
+    own_view.iter().find(unlisted).map_or(Ok(()), |partition| {
+        Err(format!("{} has {}, which the remaining brokers do not list", request.name, partition.name()))
+    })
+}
+
+/// Plans the removal of the broker `id`.
+fn drain(
+    admin: &ClusterAdmin<'_>,
+    request: &RemovalRequest<'_>,
+    id: u32,
+    probed_pods: &ProbedPods<'_>,
+    partitions: &[Partition<'_>],
+) -> Removal {
     let brokers = probed_pods.iter().filter(|probed| request.remains(probed.pod) && probed.partitions().is_some());
     let targets: Vec<u32> = brokers.filter_map(ProbedPod::id).collect();
     let servers = probed_pods.iter().flat_map(|probed| &probed.server);
     let racks: Racks<'_> = servers.filter_map(|server| Some((server.id, server.rack?))).collect();
     let mut objections = Vec::from_iter(under_replicated(partitions, &running_brokers(probed_pods)));
-    let moved = assignment::drain_broker(admin.id, &targets, &racks, partitions).unwrap_or_else(|unmovable| {
+    let moved = assignment::drain_broker(id, &targets, &racks, partitions).unwrap_or_else(|unmovable| {
         objections.push(too_few_brokers(&unmovable, targets.len()));
         Vec::new()
     });
@@ -113,18 +129,20 @@ fn drain(
         let removed = probed_pods.iter().filter(|probed| !request.remains(probed.pod) && probed.partitions().is_some());
         objections.extend((removed.count() > 1).then(one_per_run));
         objections.extend(request.throttle.and_then(|_| already_throttled(partitions)));
-        before = admin.with_throttle_removal(admin.reassign(moved.len(), &to, &original), &original);
+        let reassign = request.when_safe(reassign(admin, request.throttle, moved.len(), &to, &original));
+        before =
+            if request.throttle.is_some() { with_throttle_removal(admin, reassign, &original) } else { vec![reassign] };
     }
-    Ok(Removal {
+    Removal {
         objections,
         before,
-        still_empty: Some(admin.is_empty()),
-        rejoined_when: vec![admin.check("in-sync", "is in sync for all its partitions")],
-        after: vec![admin.unregister()],
+        still_empty: Some(is_empty(admin)),
+        rejoined_when: vec![is_in_sync(admin)],
+        after: vec![unregister(admin)],
         bytes_to_move: (!moved.is_empty()).then(|| Known::unknown("the size of its partitions is unknown")),
         drains_data: true,
         ..Removal::default()
-    })
+    }
 }
 
 /// Returns an objection if the replicas of partitions would be in fewer racks than now.
@@ -199,169 +217,120 @@ fn controller_objections(own: &Voter<'_>, voters: &Part, request: &RemovalReques
     check_remaining_voters(voters, request)
 }
 
-/// Sends changes through a remaining broker.
-struct ClusterAdmin<'a> {
-    pod: ObjectRef,
-    container: ContainerName,
-    id: u32,
-    request: &'a RemovalRequest<'a>,
+fn is_empty(admin: &ClusterAdmin<'_>) -> Check {
+    admin.check(BrokerState::Empty, "has no partitions")
 }
 
-impl ClusterAdmin<'_> {
-    fn check(&self, code: &str, description: &str) -> Check {
-        let params = [("pod", self.request.name.as_str()), ("id", &self.id.to_string())];
-        Check::Engine(EngineCheck::new(code, &params, format!("{} {description}", self.request.name)))
-    }
-
-    fn is_empty(&self) -> Check {
-        self.check("empty", "has no partitions")
-    }
-
-    fn operation(&self, definition: &Definition, arguments: &[&str]) -> Operation {
-        let id = self.id.to_string();
-        definition.with(&[&[id.as_str()], arguments].concat())
-    }
-
-    fn run(&self, definition: &Definition, arguments: &[&str], description: String) -> Effect {
-        Effect::Poll {
-            pod: self.pod.clone(),
-            container: self.container.clone(),
-            description,
-            operation: self.operation(definition, arguments),
-        }
-    }
-
-    /// Moves the broker's partitions to the remaining brokers.
-    fn reassign(&self, number: usize, to: &str, original: &str) -> Step {
-        let (name, partitions) = (&self.request.name, count(number, "partition"));
-        let move_to = |plan: &str, description: String| match self.request.throttle {
-            Some(rate) => {
-                let description = format!("{description}, throttled to {}/s", bytes(rate));
-                self.run(&REASSIGN_THROTTLED, &[plan, &rate.to_string()], description)
-            }
-            None => self.run(&REASSIGN, &[plan], description),
-        };
-        let move_back = move_to(original, format!("move {partitions} back to {name}"));
-        let resynced = self.check("in-sync", "is in sync for all its partitions");
-        let empty = self.is_empty();
-        Step {
-            when: When::Always,
-            requires: vec![Check::SafeToRemove { pod: name.clone() }],
-            effect: move_to(to, format!("move {partitions} of {name} to other brokers (kafka-reassign-partitions)")),
-            applied_when: AppliedWhen::Observed(empty.clone()),
-            ensures: vec![empty],
-            undo: Undo::by(move_back, AppliedWhen::Idempotent, vec![resynced]),
-            timeout: DRAIN_TIMEOUT,
-        }
-    }
-
-    /// A throttle outlasts its reassignment, and slows down every replica that falls behind. It is removed after the reassignment, and by
-    /// the undo of a step before it, because the partitions move back with the throttle, too.
-    fn with_throttle_removal(&self, reassign: Step, plan: &str) -> Vec<Step> {
-        if self.request.throttle.is_none() {
-            return vec![reassign];
-        }
-        let params = [("pod", self.request.name.as_str()), ("id", &self.id.to_string())];
-        let unthrottled = Check::Engine(EngineCheck::new("unthrottled", &params, "no topic is throttled"));
-        let description = "remove the replication throttle (kafka-reassign-partitions --verify)";
-        let remove = self.run(&REMOVE_THROTTLE, &[plan], description.to_owned());
-        let step = |effect, undo| Step {
-            when: When::Always,
-            requires: Vec::new(),
-            effect,
-            applied_when: AppliedWhen::Idempotent,
-            ensures: vec![unthrottled.clone()],
-            undo,
-            timeout: TIMEOUT,
-        };
-        let check = Effect::Wait { description: "check that no replication throttle is set".to_owned() };
-        vec![
-            step(check, Undo::by(remove.clone(), AppliedWhen::Idempotent, vec![unthrottled.clone()])),
-            reassign,
-            step(remove, Undo::NotNeeded { why: "the throttle is only needed while partitions move".to_owned() }),
-        ]
-    }
-
-    /// Removes the server from the controller quorum. Only the server itself can add itself again, by then in another pod.
-    fn remove_controller(&self, voter: &Voter<'_>) -> Step {
-        let name = &self.request.name;
-        let not_voter = self.check("not-voter", "is not in the controller quorum");
-        let is_voter = self.check("voter", "is in the controller quorum again");
-        let add_controller = Effect::PipeToNewPod {
-            from: Process { pod: self.pod.clone(), container: self.container.clone(), operation: NO_INPUT.with(&[]) },
-            member: name.clone(),
-            container: self.request.container.clone().unwrap_or_else(|| self.container.clone()),
-            description: format!("add {name} to the controller quorum again (add-controller)"),
-            operation: self.operation(&ADD_CONTROLLER, &[]),
-        };
-        let description = format!("remove {name} from the controller quorum (kafka-metadata-quorum remove-controller)");
-        let effect = self.run(&REMOVE_CONTROLLER, &[voter.directory], description);
-        let undo = Undo::by(add_controller, AppliedWhen::Observed(is_voter.clone()), vec![is_voter]);
-        // Other controllers may have failed during the drain.
-        Step {
-            requires: vec![Check::SafeToRemove { pod: name.clone() }],
-            ..Step::observed(effect, not_voter, undo, TIMEOUT)
-        }
-    }
-
-    /// With `controller.quorum.auto.join.enable`, a removed controller adds itself again until its pod is deleted.
-    fn remove_rejoined_controller(&self, voter: &Voter<'_>) -> Step {
-        let description = format!("make sure that {} has not rejoined the controller quorum", self.request.name);
-        Step {
-            when: When::UnlessApplied,
-            requires: Vec::new(),
-            effect: self.run(&REMOVE_CONTROLLER, &[voter.directory], description),
-            undo: Undo::NotNeeded { why: "it only repeats an earlier step".to_owned() },
-            ..self.remove_controller(voter)
-        }
-    }
-
-    /// Unregisters the broker. A broker registers itself when it starts.
-    fn unregister(&self) -> Step {
-        Step {
-            when: When::Always,
-            requires: Vec::new(),
-            effect: self.run(&UNREGISTER, &[], format!("unregister {} (kafka-cluster unregister)", self.request.name)),
-            applied_when: AppliedWhen::Idempotent,
-            ensures: vec![self.is_empty()],
-            undo: Undo::NotNeeded { why: "it registers itself when it starts".to_owned() },
-            timeout: TIMEOUT,
-        }
-    }
+fn is_in_sync(admin: &ClusterAdmin<'_>) -> Check {
+    admin.check(BrokerState::InSync, "is in sync for all its partitions")
 }
 
-/// Evaluates the checks of a removal by the output of the other brokers. Missing information counts as "not yet".
-pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    let pod = check.param("pod");
-    let Ok(id) = check.param("id").parse::<u32>() else { return Verdict::broken("invalid broker ID") };
-    let mut others = probed_pods.iter().filter(|probed| probed.pod.meta.name != pod);
-    let verdict = match check.code.as_str() {
-        "empty" => others.find_map(ProbedPod::partitions).map(|partitions| {
-            let moving = partitions.iter().filter(|one| one.is_reassigning).count();
-            let why = || format!("{} still being reassigned", count(moving, "partition"));
-            let left = partitions.iter().filter(|one| one.is_on(id)).count();
-            none_remaining(left, "partition", &format!("still on {pod}")).and(holds_if(moving == 0, why))
-        }),
-        "in-sync" => others.find_map(ProbedPod::partitions).map(|partitions| {
-            let is_out_of_sync =
-                |one: &&Partition<'_>| one.is_on(id) && (one.is_reassigning || !one.in_sync.contains(&id));
-            none_remaining(
-                partitions.iter().filter(is_out_of_sync).count(),
-                "partition",
-                &format!("not in sync on {pod} yet"),
-            )
-        }),
-        "unthrottled" => others.find_map(ProbedPod::partitions).map(|partitions| {
-            let topics = throttled_topics(partitions);
-            holds_if(topics.is_empty(), || format!("the replication of {} is throttled", few(&topics)))
-        }),
-        code @ ("not-voter" | "voter") => others.find_map(|probed| probed.voters.as_ref().ok()).map(|voters| {
-            let votes = voters.iter().any(|voter| voter.id == id);
-            let why = if votes { "is still in the controller quorum" } else { "is not in the controller quorum yet" };
-            if votes == (code == "voter") { Verdict::Holds } else { Verdict::not_yet(format!("{pod} {why}")) }
-        }),
-        other => return Verdict::broken(format!("Kafka has no check named {other}")),
+/// Moves the broker's partitions to the remaining brokers.
+fn reassign(admin: &ClusterAdmin<'_>, throttle: Option<u64>, number: usize, to: &str, original: &str) -> Step {
+    let (name, partitions) = (admin.name, count(number, "partition"));
+    let move_to = |plan: &str, description: String| match throttle {
+        Some(rate) => {
+            let description = format!("{description}, throttled to {}/s", bytes(rate));
+            admin.via.poll(description, admin.operation(&REASSIGN_THROTTLED, &[plan, &rate.to_string()]))
+        }
+        None => admin.via.poll(description, admin.operation(&REASSIGN, &[plan])),
     };
-    verdict.unwrap_or_else(|| Verdict::unknown("no other broker reports the cluster state"))
+    let move_back = move_to(original, format!("move {partitions} back to {name}"));
+    let undo = Undo::by(move_back, AppliedWhen::Idempotent, vec![is_in_sync(admin)]);
+    let effect = move_to(to, format!("move {partitions} of {name} to other brokers (kafka-reassign-partitions)"));
+    Step::observed(effect, is_empty(admin), undo, DRAIN_TIMEOUT)
+}
+
+/// A throttle outlasts its reassignment, and slows down every replica that falls behind. It is removed after the reassignment, and by
+/// the undo of a step before it, because the partitions move back with the throttle, too.
+fn with_throttle_removal(admin: &ClusterAdmin<'_>, reassign: Step, plan: &str) -> Vec<Step> {
+    let unthrottled = WithId::new(&admin.id, BrokerState::Unthrottled).of(admin.name, "no topic is throttled");
+    let description = "remove the replication throttle (kafka-reassign-partitions --verify)";
+    let remove = admin.via.poll(description, admin.operation(&REMOVE_THROTTLE, &[plan]));
+    let step = |effect, undo| Step { ensures: vec![unthrottled.clone()], ..Step::idempotent(effect, undo, TIMEOUT) };
+    let check = Effect::Wait { description: "check that no replication throttle is set".to_owned() };
+    vec![
+        step(check, Undo::by(remove.clone(), AppliedWhen::Idempotent, vec![unthrottled.clone()])),
+        reassign,
+        step(remove, Undo::NotNeeded { why: "the throttle is only needed while partitions move".to_owned() }),
+    ]
+}
+
+/// Removes the server from the controller quorum. Only the server itself can add itself again, by then in another pod.
+fn remove_controller(admin: &ClusterAdmin<'_>, request: &RemovalRequest<'_>, voter: &Voter<'_>) -> Step {
+    let name = &request.name;
+    let add_controller = Effect::PipeToNewPod {
+        from: admin.via.process(NO_INPUT.with(&[])),
+        member: name.clone(),
+        container: request.container.clone().unwrap_or_else(|| admin.via.container.clone()),
+        description: format!("add {name} to the controller quorum again (add-controller)"),
+        operation: admin.operation(&ADD_CONTROLLER, &[]),
+    };
+    let undo = observed_undo(add_controller, admin.check(BrokerState::Voter, "is in the controller quorum again"));
+    let description = format!("remove {name} from the controller quorum (kafka-metadata-quorum remove-controller)");
+    remove_vote(admin, voter, description, undo)
+}
+
+/// With `controller.quorum.auto.join.enable`, a removed controller adds itself again until its pod is deleted.
+fn remove_rejoined_controller(admin: &ClusterAdmin<'_>, voter: &Voter<'_>) -> Step {
+    let description = format!("make sure that {} has not rejoined the controller quorum", admin.name);
+    let undo = Undo::NotNeeded { why: "it only repeats an earlier step".to_owned() };
+    Step { when: When::UnlessApplied, ..remove_vote(admin, voter, description, undo) }
+}
+
+fn remove_vote(admin: &ClusterAdmin<'_>, voter: &Voter<'_>, description: String, undo: Undo) -> Step {
+    let effect = admin.via.poll(description, admin.operation(&REMOVE_CONTROLLER, &[voter.directory]));
+    Step::observed(effect, admin.check(BrokerState::NotVoter, "is not in the controller quorum"), undo, TIMEOUT)
+}
+
+/// Unregisters the broker. A broker registers itself when it starts.
+fn unregister(admin: &ClusterAdmin<'_>) -> Step {
+    let description = format!("unregister {} (kafka-cluster unregister)", admin.name);
+    let effect = admin.via.poll(description, admin.operation(&UNREGISTER, &[]));
+    let undo = Undo::NotNeeded { why: "it registers itself when it starts".to_owned() };
+    Step { ensures: vec![is_empty(admin)], ..Step::idempotent(effect, undo, TIMEOUT) }
+}
+
+/// The checks of a removal. They are judged by the output of the other brokers.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(super) enum BrokerState {
+    Empty,
+    InSync,
+    Unthrottled,
+    NotVoter,
+    Voter,
+}
+
+impl Condition for WithId<BrokerState> {
+    fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        let Ok(id) = self.id.parse::<u32>() else { return Verdict::broken("invalid broker ID") };
+        let probed_pods = read_pods(answers.pods, answers.outputs);
+        let partitions = probed_pods.except(pod).find_map(ProbedPod::partitions);
+        let voters = probed_pods.except(pod).find_map(|probed| probed.details.voters.as_ref().ok());
+        let votes = voters.map(|voters| voters.iter().any(|voter| voter.id == id));
+        let verdict = match self.condition {
+            BrokerState::Empty => partitions.map(|partitions| {
+                let moving = partitions.iter().filter(|one| one.is_reassigning).count();
+                let why = || format!("{} still being reassigned", count(moving, "partition"));
+                let left = partitions.iter().filter(|one| one.is_on(id)).count();
+                none_remaining(left, "partition", &format!("still on {pod}")).and(holds_if(moving == 0, why))
+            }),
+            BrokerState::InSync => partitions.map(|partitions| {
+                let own = partitions.iter().filter(|one| one.is_on(id));
+                let left = own.filter(|one| one.is_reassigning || !one.in_sync.contains(&id)).count();
+                none_remaining(left, "partition", &format!("not in sync on {pod} yet"))
+            }),
+            BrokerState::Unthrottled => partitions.map(throttled_topics).map(|topics| {
+                holds_if(topics.is_empty(), || format!("the replication of {} is throttled", few(&topics)))
+            }),
+            BrokerState::NotVoter => {
+                votes.map(|votes| holds_if(!votes, || format!("{pod} is still in the controller quorum")))
+            }
+            BrokerState::Voter => {
+                votes.map(|votes| holds_if(votes, || format!("{pod} is not in the controller quorum yet")))
+            }
+        };
+        verdict.unwrap_or_else(|| Verdict::unknown("no other broker reports the cluster state"))
+    }
 }

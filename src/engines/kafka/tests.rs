@@ -92,7 +92,10 @@ fn a_removal_needs_brokers_for_all_replicas_and_a_dynamic_quorum() {
     );
     let outputs = replace_in_outputs(&dynamic_quorum(), "Isr: 2,3", "Isr: 2");
     let refusals = removal_refusals(&ENGINE, &pods(), &outputs, "kafka-2");
-    assert_eq!(refusals, ["inSync: o[0] under-replicated or being reassigned", "quorum: 2 controllers would remain"]);
+    assert_eq!(
+        refusals,
+        ["minReplicas: o[0] under-replicated or being reassigned", "tolerance: 2 controllers would remain"]
+    );
 }
 
 #[test]
@@ -102,7 +105,7 @@ fn partitions_move_to_the_broker_with_the_fewest_and_undo_moves_them_back() {
         let (Effect::Poll { operation, .. } | Effect::PipeToNewPod { operation, .. }) = effect else {
             panic!("{effect}")
         };
-        let argv = crate::engine::argv(operation).unwrap();
+        let argv = crate::engines::argv(operation).unwrap();
         argv[4..].to_vec()
     };
     let partition = |topic: &str, number: u32, replicas: &str| {
@@ -160,7 +163,7 @@ fn a_controller_that_cannot_be_listed_does_not_count_as_removed() {
     use crate::model::Outcome;
     let removal = removal(&ENGINE, &pods(), &dynamic_quorum(), "kafka-2", &["kafka-0", "kafka-1"]);
     let Effect::Poll { operation, .. } = &removal.before[1].effect else { panic!("{}", removal.before[1].effect) };
-    let argv = crate::engine::argv(operation).unwrap();
+    let argv = crate::engines::argv(operation).unwrap();
     let remove =
         |list: &str| run(&argv, &[("kafka-metadata-quorum.sh", &format!("case $* in *describe*) {list} ;; esac"))]);
     assert_eq!(remove("echo 'Error: timeout'; exit 1"), Outcome::Again("Error: timeout".to_owned()));
@@ -174,7 +177,7 @@ fn deleted_topics_are_left_out_of_a_reassignment() {
     use crate::model::Outcome;
     let removal = removal(&ENGINE, &pods(), &dynamic_quorum(), "kafka-2", &["kafka-0", "kafka-1"]);
     let Effect::Poll { operation, .. } = &removal.before[0].effect else { panic!("{}", removal.before[0].effect) };
-    let argv = crate::engine::argv(operation).unwrap();
+    let argv = crate::engines::argv(operation).unwrap();
     let reassign = |list: &str| {
         let print_plan = r#"echo "Error: $(cat "$3")"; exit 1"#;
         run(&argv, &[("kafka-topics.sh", list), ("kafka-reassign-partitions.sh", print_plan)])
@@ -190,7 +193,7 @@ fn deleted_topics_are_left_out_of_a_reassignment() {
 fn a_throttle_is_removed_only_if_the_tool_reports_it() {
     use crate::engines::tests::programs::run;
     use crate::model::Outcome;
-    let argv = crate::engine::argv(&super::removal::REMOVE_THROTTLE.with(&["3", "{}"])).unwrap();
+    let argv = crate::engines::argv(&super::removal::REMOVE_THROTTLE.with(&["3", "{}"])).unwrap();
     let verify = |line: &str| {
         run(&argv, &[("kafka-topics.sh", "echo o"), ("kafka-reassign-partitions.sh", &format!("echo '{line}'"))])
     };

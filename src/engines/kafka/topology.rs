@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::answers::{Partition, ProbedPod, Server, Voter, running_brokers};
+use super::answers::{Partition, ProbedPod, ProbedPods, Server, Voter, read_pods, running_brokers};
 use crate::engine::answer::one_line;
 use crate::engine::peers::{self, Peer};
 use crate::engine::unserved::data_without_writes;
@@ -10,27 +10,30 @@ use crate::model::{Code, Finding, Known, Needs, Part, PartCopy, Pod, ProbeOutput
 use crate::phrase::{count, few};
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let probed_pods = ProbedPod::all(pods, outputs);
+    let probed_pods = read_pods(pods, outputs);
     let is_up = running_brokers(&probed_pods);
-    let mut topology = peers::topology(pods, |pod| {
-        let probed = probed_pods.iter().find(|probed| probed.pod.meta.name == pod.meta.name).ok_or("not queried")?;
-        let server @ Server { id: broker_id, partitions, .. } = probed.server.as_ref().map_err(Clone::clone)?;
+    let mut topology = peers::topology(&probed_pods, |probed| {
+        let server @ Server { id: broker_id, partitions, .. } = probed.answer()?;
         let is_broker = partitions.is_some();
         let own = partitions.iter().flatten().filter(|partition| partition.is_on(*broker_id));
         let data = own.clone().flat_map(|partition| partition_parts(partition, &probed_pods, &is_up));
-        let quorum_error =
-            probed.voters.as_ref().err().map(|why| Known::unknown(format!("the controller quorum is unknown ({why})")));
+        let quorum_error = probed
+            .details
+            .voters
+            .as_ref()
+            .err()
+            .map(|why| Known::unknown(format!("the controller quorum is unknown ({why})")));
         let hidden = server.hidden_topics().map(|why| Rule::LastCopy.unknown(why));
         Ok(Peer {
             shown_as: (!is_broker).then(|| "controller".to_owned()),
             share: is_broker.then(|| count(own.count(), "partition")),
-            parts: data.chain(probed.voters.iter().map(|voters| controllers(voters, &probed_pods))).collect(),
+            parts: data.chain(probed.details.voters.iter().map(|voters| controllers(voters, &probed_pods))).collect(),
             objections: quorum_error.map(|why| Rule::Quorum.for_now(why)).into_iter().chain(hidden).collect(),
             ..Peer::named(broker_id.to_string())
         })
     });
     for (member, probed) in topology.members.iter_mut().zip(&probed_pods) {
-        member.system_id = probed.server.as_ref().ok().and_then(|server| server.cluster).map(one_line);
+        member.system_id = probed.server().and_then(|server| server.cluster).map(one_line);
     }
     let reported = probed_pods.iter().find_map(ProbedPod::partitions);
     topology.cluster = reported.map(|partitions| {
@@ -51,7 +54,7 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
 fn under_replicated(
     workload: &Workload,
     partitions: &[Partition<'_>],
-    probed_pods: &[ProbedPod<'_>],
+    probed_pods: &ProbedPods<'_>,
 ) -> Option<Finding> {
     let lagging =
         |one: &Partition<'_>| one.replicas.iter().copied().filter(|id| !one.in_sync.contains(id)).collect::<Vec<_>>();
@@ -90,23 +93,19 @@ pub(super) fn in_sync<'a>(
     partition.in_sync.iter().copied().filter(|id| is_up(*id))
 }
 
-fn copy_on(id: u32, is_in_sync: bool, probed_pods: &[ProbedPod<'_>]) -> PartCopy {
+fn copy_on(id: u32, is_in_sync: bool, probed_pods: &ProbedPods<'_>) -> PartCopy {
     PartCopy::new(probed_pods.iter().find(|probed| probed.id() == Some(id)).map(|probed| probed.pod.name()), is_in_sync)
 }
 
 /// A partition needs one in-sync replica for reads, and `min.insync.replicas` for writes.
-fn partition_parts(
-    partition: &Partition<'_>,
-    probed_pods: &[ProbedPod<'_>],
-    is_up: &impl Fn(u32) -> bool,
-) -> [Part; 2] {
+fn partition_parts(partition: &Partition<'_>, probed_pods: &ProbedPods<'_>, is_up: &impl Fn(u32) -> bool) -> [Part; 2] {
     let copy = |id: &u32| copy_on(*id, partition.in_sync.contains(id) && is_up(*id), probed_pods);
     [Needs::Copy, Needs::Writable(partition.min_in_sync, "min.insync.replicas")]
         .map(|needs| Part::data("partition", partition.name(), needs, partition.replicas.iter().map(copy)))
 }
 
 /// The controller quorum.
-pub(super) fn controllers(voters: &[Voter<'_>], probed_pods: &[ProbedPod<'_>]) -> Part {
+pub(super) fn controllers(voters: &[Voter<'_>], probed_pods: &ProbedPods<'_>) -> Part {
     let is_up = running_brokers(probed_pods);
     Part::voters("controller", voters.iter().map(|one| copy_on(one.id, one.is_fetching && is_up(one.id), probed_pods)))
 }

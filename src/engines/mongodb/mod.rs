@@ -11,10 +11,11 @@ use serde_json::Value;
 
 use crate::engine::addition::{separate_cluster, unlisted_member};
 use crate::engine::answer::one_line;
+use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::script::single_probe;
 use crate::engine::sections::Sections;
-use crate::engine::{AdditionMethod, Engine, FixedSettings, RemovalMethod, Restart, Resync};
+use crate::engine::{AdditionMethod, Engine, FixedSettings, RemovalMethod, Restart, Resync, probed};
 use crate::model::{
     Code, Finding, Known, Lag, Member, Needs, Part, PartCopy, Pod, ProbeOutput, Role, Rule, Sessions, Severity,
     Topology, Workload,
@@ -43,7 +44,8 @@ pub(super) const ENGINE: Engine = Engine {
     recognition: &FINGERPRINT,
     probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read,
-    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    removal: RemovalMethod::Steps(removal::removal),
+    conditions: &[judge::<WithId<removal::MemberState>>],
     restart: Restart { drain: removal::step_down, ..Restart::PLAIN },
     leader_transfer_hint: Some(
         "run `rs.stepDown()` on the primary: an up-to-date secondary becomes the primary, or nothing changes",
@@ -143,6 +145,10 @@ struct Answer {
     version: Known<String>,
 }
 
+/// A pod and the state of its server.
+type ProbedPod<'a> = probed::ProbedPod<'a, Answer>;
+type ProbedPods<'a> = probed::ProbedPods<'a, Answer>;
+
 impl Answer {
     fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
         let sections = Sections::read(outputs, pod, ID)?;
@@ -169,9 +175,8 @@ impl Answer {
 }
 
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let all: Vec<(&Pod, Result<Answer, String>)> = pods.iter().map(|pod| (*pod, Answer::read(outputs, pod))).collect();
-    let answers = || all.iter().filter_map(|(pod, answer)| Some((*pod, answer.as_ref().ok()?)));
-    let why = all.iter().find_map(|(_, answer)| answer.as_ref().err());
+    let all = probed::parse(pods, outputs, Answer::read);
+    let answers = || all.responding().map(|(probed, answer)| (probed.pod, answer));
     // The version of the primary stands for all: a rolling upgrade ends with it.
     let first = answers().max_by_key(|(_, answer)| answer.hello.is_writable_primary);
     let primaries = answers().map(|(_, answer)| answer).filter(|answer| answer.hello.is_writable_primary);
@@ -189,7 +194,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
         .filter(is_alone)
         .map(|(pod, _)| separate_cluster(&ENGINE, &pod.name(), "its replica set has no other member"));
     let has_pod = |one: &MemberStatus| pods.iter().any(|pod| one.belongs_to(pod));
-    let unresponsive: Vec<&Pod> = all.iter().filter(|(_, answer)| answer.is_err()).map(|(pod, _)| *pod).collect();
+    let unresponsive: Vec<&Pod> = all.iter().filter(|probed| probed.server.is_err()).map(|probed| probed.pod).collect();
     let dead = |status: &Status| {
         let without_pod = status.members.iter().filter(|one| !one.is_up() && !has_pod(one));
         without_pod.map(|one| one_line(&one.name)).collect()
@@ -212,10 +217,10 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
             .chain(no_valid_configuration(workload, &all))
             .collect(),
         version: first.map_or_else(
-            || Known::unknown(why.map_or("no pods", String::as_str)),
+            || Known::unknown(all.first_error().unwrap_or("no pods")),
             |(_, answer)| answer.version.clone(),
         ),
-        members: all.iter().map(|(pod, answer)| member(pod, answer, newest)).collect(),
+        members: all.iter().map(|probed| member(probed.pod, &probed.server, newest)).collect(),
         members_without_pod: Known::or_unknown(status.map(dead), "no member reports the replica set"),
         listed_hosts: status.iter().flat_map(|status| &status.members).map(|member| member.name.clone()).collect(),
         cluster: status
@@ -230,9 +235,9 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
 }
 
 /// Reports a replica set in which no member is the primary or a secondary.
-fn no_valid_configuration(workload: &Workload, all: &[(&Pod, Result<Answer, String>)]) -> Option<Finding> {
-    let is_idle = |(_, answer): &(&Pod, Result<Answer, String>)| {
-        answer.as_ref().is_ok_and(|Answer { hello, .. }| {
+fn no_valid_configuration(workload: &Workload, all: &ProbedPods<'_>) -> Option<Finding> {
+    let is_idle = |probed: &ProbedPod<'_>| {
+        probed.server().is_some_and(|Answer { hello, .. }| {
             !(hello.is_writable_primary || hello.secondary || hello.set_name.is_some())
         })
     };

@@ -1,17 +1,19 @@
 //! Removes a member: the primary removes it from the replica set before its pod is deleted.
 
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Answer, Configuration, SCRIPT, Status};
+use super::{Answer, Configuration, ProbedPod, ProbedPods, SCRIPT, Status};
 use crate::engine::answer::one_line;
+use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Parameter::{Host, Json, Word};
 use crate::engine::operation::operations;
-use crate::engine::removal::other_cluster;
+use crate::engine::removal::{ClusterAdmin, holds_if, other_cluster};
 use crate::engine::script::change_argv;
 use crate::engine::shortage::check_remaining_voters;
 use crate::engine::{MemberServer, ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{Part, PartCopy, Pod, Verdict};
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Step, Timeout, Undo};
+use crate::model::{Part, PartCopy, Verdict};
+use crate::plan::{AppliedWhen, Step, Timeout, Undo};
 
 /// A majority commits a new configuration within seconds, unless the primary changes meanwhile.
 const TIMEOUT: Timeout = Timeout::seconds(180);
@@ -41,67 +43,54 @@ pub(super) fn step_down(answers: &ProbeAnswers<'_>, server: &MemberServer) -> Op
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     let unknown = |why: &str| request.refuse_unknown(why, "the state of the replica set must be known");
-    let Some(pod) = answers.pods.iter().find(|pod| pod.meta.name == request.name.0) else {
-        return unknown("pod not found");
-    };
-    let read_state = |pod: &Pod| {
-        let answer = Answer::read(answers.outputs, pod)?;
-        Ok((answer.status?, answer.configuration?))
-    };
-    let (status, configuration) = match answers.first_answer(|pod| request.remains(pod), read_state) {
+    let probed_pods = answers.parse(Answer::read);
+    let Some(probed) = probed_pods.named(request.name.as_str()) else { return unknown("pod not found") };
+    let (status, configuration) = match probed_pods.first_answer(|pod| request.remains(pod), replica_set) {
         Ok(state) => state,
         Err(why) => return unknown(&why),
     };
-    let members = match listed_members(&status, &configuration) {
+    let members = match listed_members(status, configuration) {
         Ok(members) => members,
         Err(why) => return unknown(&why),
     };
-    let Some(own) = members.iter().find(|member| belongs_to(member.host, pod, answers)) else {
+    let pod_of = |member: &ListedMember<'_>| probed_pods.iter().find(|one| belongs_to(member.host, one, &probed_pods));
+    let Some(own) = members.iter().find(|member| belongs_to(member.host, probed, &probed_pods)) else {
         // A removed member reports it itself. Without a response it counts as removed if all listed members belong to other pods.
-        let has_pod = |member: &ListedMember<'_>| answers.pods.iter().any(|pod| belongs_to(member.host, pod, answers));
-        return match Answer::read(answers.outputs, pod) {
-            Ok(answer) if answer.hello.is_writable_primary || answer.hello.set_name.is_some() => {
-                Removal { objections: vec![other_cluster(&request.name)], ..Removal::default() }
+        return match probed.server() {
+            Some(answer) if answer.hello.is_writable_primary || answer.hello.set_name.is_some() => {
+                Removal::refused(vec![other_cluster(&request.name)])
             }
-            Err(_) if !members.iter().all(has_pod) => unknown("it may be one of the listed members"),
-            Ok(_) | Err(_) => Removal::default(),
+            None if members.iter().any(|member| pod_of(member).is_none()) => {
+                unknown("it may be one of the listed members")
+            }
+            Some(_) | None => Removal::default(),
         };
     };
-    let vote = |member: &ListedMember<'_>| {
-        let pod = answers.pods.iter().find(|pod| belongs_to(member.host, pod, answers));
-        PartCopy::new(pod.map(|pod| pod.name()), member.healthy)
-    };
+    let vote = |member: &ListedMember<'_>| PartCopy::new(pod_of(member).map(|one| one.pod.name()), member.healthy);
     let voters = Part::voters("voter", members.iter().filter(|member| member.votes).map(vote));
     let objections = check_remaining_voters(&voters, request);
-    let Some((pod_ref, container)) = request.any_remaining_pod() else {
-        return Removal { objections, ..Removal::default() };
-    };
-    let name = request.name.as_str();
-    let reconfigure = |description: String, operation| Effect::Poll {
-        pod: pod_ref.clone(),
-        container: container.clone(),
-        description,
-        operation,
-    };
-    let check = |code, description: &str| {
-        Check::Engine(EngineCheck::new(code, &[("pod", name), ("host", own.host)], format!("{name} {description}")))
-    };
-    let replicating = check("replicating", "is in the replica set and replicates");
+    let step = request.admin(own.host).map(|admin| request.when_safe(remove_member(&admin, &status.set, own.settings)));
+    Removal::in_one_step(step, objections)
+}
+
+fn remove_member(admin: &ClusterAdmin<'_>, set: &str, settings: &Value) -> Step {
+    let (name, host) = (admin.name, &admin.id);
+    let add = ADD.with(&[set, host, &settings.to_string()]);
     let undo = Undo::by(
-        reconfigure(
-            format!("add {name} to the replica set again (rs.add)"),
-            ADD.with(&[&status.set, own.host, &own.settings.to_string()]),
-        ),
-        AppliedWhen::Observed(check("listed", "is in the replica set")),
-        vec![replicating],
+        admin.via.poll(format!("add {name} to the replica set again (rs.add)"), add),
+        AppliedWhen::Observed(admin.check(MemberState::Listed, "is in the replica set")),
+        vec![admin.check(MemberState::Replicating, "is in the replica set and replicates")],
     );
-    let remove = Step::observed(
-        reconfigure(format!("remove {name} from the replica set (rs.remove)"), REMOVE.with(&[&status.set, own.host])),
-        check("unlisted", "is not in the replica set"),
-        undo,
-        TIMEOUT,
-    );
-    Removal::in_one_step(Some(Step { requires: vec![Check::SafeToRemove { pod: name.into() }], ..remove }), objections)
+    let remove = admin.via.poll(format!("remove {name} from the replica set (rs.remove)"), REMOVE.with(&[set, host]));
+    Step::observed(remove, admin.check(MemberState::Unlisted, "is not in the replica set"), undo, TIMEOUT)
+}
+
+fn status<'s>(probed: &'s ProbedPod<'_>) -> Result<&'s Status, String> {
+    probed.answer()?.status.as_ref().map_err(Clone::clone)
+}
+
+fn replica_set<'s>(probed: &'s ProbedPod<'_>) -> Result<(&'s Status, &'s Configuration), String> {
+    Ok((status(probed)?, probed.answer()?.configuration.as_ref().map_err(Clone::clone)?))
 }
 
 /// A member of the configuration.
@@ -126,44 +115,44 @@ fn listed_members<'a>(status: &Status, configuration: &'a Configuration) -> Resu
 }
 
 /// Whether a host of the configuration is the member of a pod: by the member's own status, otherwise by the host name.
-fn belongs_to(host: &str, pod: &Pod, answers: &ProbeAnswers<'_>) -> bool {
-    let status = Answer::read(answers.outputs, pod).and_then(|answer| answer.status);
-    let own = status.ok().and_then(|status| status.members.into_iter().find(|one| one.is_self));
+fn belongs_to(host: &str, probed: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>) -> bool {
+    let own = status(probed).ok().and_then(|status| status.members.iter().find(|one| one.is_self));
     let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
     // A compromised member could report the host of another one.
-    let is_other_pod = answers.pods.iter().any(|other| other.meta.name != pod.meta.name && other.is_host(name));
-    own.map_or_else(|| pod.is_host(name), |own| own.name == host && !is_other_pod)
+    let is_other_pod = probed_pods.except(probed.name()).any(|other| other.is_host(name));
+    own.map_or_else(|| probed.is_host(name), |own| own.name == host && !is_other_pod)
 }
 
-/// Evaluates the checks of a removal. All other members must agree: a new configuration does not reach them at the same time.
-pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-    let (pod, host) = (check.param("pod"), check.param("host"));
-    let should_be_listed = match check.code.as_str() {
-        "unlisted" => false,
-        "listed" | "replicating" => true,
-        other => return Verdict::broken(format!("MongoDB has no check named {other}")),
-    };
-    let others: Vec<&&Pod> = answers.pods.iter().filter(|one| one.meta.name != pod).collect();
-    if others.is_empty() {
-        return Verdict::unknown("there is no other member to query");
-    }
-    let mut verdict = others.into_iter().fold(Verdict::Holds, |sum, other| {
-        let name = &other.meta.name;
-        sum.and(match Answer::read(answers.outputs, other).and_then(|answer| answer.status) {
-            Ok(status) if status.members.iter().any(|one| one.name == host) == should_be_listed => Verdict::Holds,
-            Ok(_) if should_be_listed => Verdict::not_yet(format!("{name} does not list {pod} yet")),
-            Ok(_) => Verdict::not_yet(format!("{name} still lists {pod}")),
-            Err(why) => Verdict::unknown(format!("{name} does not report its member list ({})", one_line(&why))),
-        })
-    });
-    if check.code == "replicating" {
-        let own = answers.pods.iter().find(|one| one.meta.name == pod).map(|pod| Answer::read(answers.outputs, pod));
-        let is_replicating = matches!(own, Some(Ok(answer)) if answer.hello.secondary || answer.hello.is_writable_primary || answer.hello.arbiter_only);
-        verdict = verdict.and(if is_replicating {
-            Verdict::Holds
-        } else {
-            Verdict::not_yet(format!("{pod} does not replicate yet"))
+/// The checks of a removal. The ID is the host in the configuration.
+#[derive(PartialEq, Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(super) enum MemberState {
+    Unlisted,
+    Listed,
+    Replicating,
+}
+
+impl Condition for WithId<MemberState> {
+    /// All other members must agree: a new configuration does not reach them at the same time.
+    fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        let probed_pods = answers.parse(Answer::read);
+        let should_be_listed = self.condition != MemberState::Unlisted;
+        let of_others = probed_pods.except(pod).map(|other| match (other.name(), status(other)) {
+            (_, Ok(status)) if status.members.iter().any(|one| one.name == self.id) == should_be_listed => {
+                Verdict::Holds
+            }
+            (name, Ok(_)) if should_be_listed => Verdict::not_yet(format!("{name} does not list {pod} yet")),
+            (name, Ok(_)) => Verdict::not_yet(format!("{name} still lists {pod}")),
+            (name, Err(why)) => {
+                Verdict::unknown(format!("{name} does not report its member list ({})", one_line(&why)))
+            }
         });
+        let Some(verdict) = of_others.reduce(Verdict::and) else {
+            return Verdict::unknown("there is no other member to query");
+        };
+        let takes_part =
+            |Answer { hello, .. }: &Answer| hello.secondary || hello.is_writable_primary || hello.arbiter_only;
+        let is_done = self.condition != MemberState::Replicating || probed_pods.answer_of(pod).is_ok_and(takes_part);
+        verdict.and(holds_if(is_done, || format!("{pod} does not replicate yet")))
     }
-    verdict
 }

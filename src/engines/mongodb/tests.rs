@@ -144,10 +144,10 @@ fn a_change_that_needs_a_default_write_concern_is_not_repeated() {
 fn a_member_is_removed_from_the_replica_set_before_its_pod() {
     let outputs = answers("healthy", &[0, 1]);
     let plan = removal(&ENGINE, &pods(), &outputs, "orders-mongo-2", &["orders-mongo-0", "orders-mongo-1"]);
-    let too_small = "quorum: 2 members would remain (at least 3 members must remain to survive the loss of one)";
+    let too_small = "tolerance: 2 members would remain (at least 3 members must remain to survive the loss of one)";
     assert_eq!(objection_texts(&plan), [too_small]);
     let Effect::Poll { pod, operation, .. } = &plan.before[0].effect else { panic!("a command") };
-    let argv = crate::engine::argv(operation).unwrap();
+    let argv = crate::engines::argv(operation).unwrap();
     let host = "orders-mongo-2.orders-mongo.shop.svc.cluster.local:27017";
     assert_eq!(
         (pod.name.as_str(), &argv[4..7]),
@@ -156,7 +156,7 @@ fn a_member_is_removed_from_the_replica_set_before_its_pod() {
     // Undo adds it with its previous settings.
     let Undo::Reverse(reversal) = &plan.before[0].undo else { panic!("a reversible step") };
     let Effect::Poll { operation, .. } = &reversal.effect else { panic!("a command") };
-    let argv = crate::engine::argv(operation).unwrap();
+    let argv = crate::engines::argv(operation).unwrap();
     assert!(argv[4] == "add" && argv[7].contains("\"priority\":1"), "{argv:?}");
 }
 
@@ -171,10 +171,10 @@ fn a_member_is_not_removed_when_the_others_could_not_elect_a_primary() {
     );
     assert_eq!(
         objection_texts(&plan)[0],
-        "quorum: 1 of 2 voters would remain; a quorum needs 2 (a majority of the remaining voters must be up)"
+        "quorumKept: 1 of 2 voters would remain; a quorum needs 2 (a majority of the remaining voters must be up)"
     );
     let unknown = removal_refusals(&ENGINE, &pods(), &answers("no-login", &[1]), "orders-mongo-2");
-    let why = "settings: the state of orders-mongo-2 in the cluster is unknown (no response for status)";
+    let why = "notRead: the state of orders-mongo-2 in the cluster is unknown (no response for status)";
     assert_eq!(unknown, [why]);
 }
 
@@ -183,12 +183,12 @@ fn a_removed_member_is_not_confused_with_a_listed_member_of_another_statefulset(
     // The configuration lists an arbiter of another StatefulSet instead of the member.
     let outputs = replace_in_outputs(&answers("healthy", &[0, 1]), "orders-mongo-2.orders-mongo", "arbiter-0.arbiter");
     let refusals = |outputs: &[ProbeOutput]| removal_refusals(&ENGINE, &pods(), outputs, "orders-mongo-2");
-    let why = "settings: the state of orders-mongo-2 in the cluster is unknown (it may be one of the listed members)";
+    let why = "notRead: the state of orders-mongo-2 in the cluster is unknown (it may be one of the listed members)";
     assert_eq!(refusals(&outputs), [why]);
     let own = probe_stdout("orders-mongo-2", "mongodb", &output("removed", 2));
     assert_eq!(refusals(&[outputs.clone(), vec![own]].concat()), [] as [&str; 0]);
     let own = probe_stdout("orders-mongo-2", "mongodb", &output("standalone", 0));
-    let why = "lastCopy: orders-mongo-2 is not in the cluster of the remaining members, but serves data of its own";
+    let why = "copyKept: orders-mongo-2 is not in the cluster of the remaining members, but serves data of its own";
     assert_eq!(refusals(&[outputs, vec![own]].concat()), [why]);
 }
 
@@ -196,7 +196,7 @@ fn a_removed_member_is_not_confused_with_a_listed_member_of_another_statefulset(
 fn a_member_is_removed_only_when_all_others_report_it() {
     let host = "orders-mongo-2.orders-mongo.shop.svc.cluster.local:27017";
     let evaluate = |code: &str, outputs: &[ProbeOutput]| {
-        let check = EngineCheck::new(code, &[("pod", "orders-mongo-2"), ("host", host)], "");
+        let check = EngineCheck::new(code, &[("pod", "orders-mongo-2"), ("id", host)], "");
         why(judge(&ENGINE, &pods(), outputs, &check))
     };
     let outputs = answers("healthy", &[0, 1]);

@@ -4,18 +4,18 @@
 //! writes, although it reports no lag.
 
 use super::history::Gtids;
-use super::probed_pod::{ProbedPod, responding, source};
+use super::probed_pod::{ProbedPods, source};
 use super::server::Server;
 use super::topology::{lag_bytes, main_channel};
 use crate::model::Known;
 
 /// Returns the transactions that a replica has skipped.
-pub(super) fn skipped(probed_pods: &[ProbedPod<'_>], replica: &Server) -> Option<Gtids> {
+pub(super) fn skipped(probed_pods: &ProbedPods<'_>, replica: &Server) -> Option<Gtids> {
     let channel = main_channel(probed_pods, replica)?;
     if replica.is_mariadb() {
         // Only the binary log shows a gap: it has the last transaction of each `server_id`.
         let logged = replica.variable("gtid_binlog_state").filter(|_| replica.variable("log_bin") == Some("ON"))?;
-        return responding(probed_pods).find_map(|(_, other)| {
+        return probed_pods.responding().find_map(|(_, other)| {
             let passed = replica.executed_gtids()?.passed_of(replica.id, other.variable("gtid_binlog_state")?)?;
             passed.missing_from_binlog(logged).filter(|missing| !missing.is_empty())
         });

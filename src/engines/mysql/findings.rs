@@ -3,14 +3,14 @@
 use super::channel::Channel;
 use super::completeness::{missing_history, skipped};
 use super::history::Gtids;
-use super::probed_pod::{ProbedPod, responding, source};
+use super::probed_pod::{ProbedPod, ProbedPods, source};
 use super::semi_sync;
 use super::server::Server;
 use super::topology::{main_channel, role};
 use crate::model::{Code, Finding, Role, Severity};
 
 /// Returns the findings of servers that use asynchronous or semi-synchronous replication.
-pub(super) fn replication_findings(probed_pods: &[ProbedPod<'_>], primary: Option<&Server>) -> Vec<Finding> {
+pub(super) fn replication_findings(probed_pods: &ProbedPods<'_>, primary: Option<&Server>) -> Vec<Finding> {
     let circular = circular_replication(probed_pods);
     let pod_findings = |(probed, server): (&ProbedPod<'_>, &Server)| {
         let pod = format!("pod/{}", probed.name());
@@ -30,15 +30,15 @@ pub(super) fn replication_findings(probed_pods: &[ProbedPod<'_>], primary: Optio
         found.into_iter().flatten()
     };
     let behind = primary.and_then(|primary| primary_behind(probed_pods, primary));
-    let found = responding(probed_pods).flat_map(pod_findings).chain(behind).chain(circular.clone());
+    let found = probed_pods.responding().flat_map(pod_findings).chain(behind).chain(circular.clone());
     found.chain(server_findings(probed_pods)).collect()
 }
 
 /// A primary that was restored or has started empty. It lacks its own transactions, or most of those of a replica.
-fn primary_behind(probed_pods: &[ProbedPod<'_>], primary: &Server) -> Option<Finding> {
-    let name = responding(probed_pods).find(|(_, server)| std::ptr::eq(*server, primary))?.0.name();
+fn primary_behind(probed_pods: &ProbedPods<'_>, primary: &Server) -> Option<Finding> {
+    let name = probed_pods.responding().find(|(_, server)| std::ptr::eq(*server, primary))?.0.name();
     let own = primary.executed_gtids()?;
-    responding(probed_pods).find_map(|(probed, replica)| {
+    probed_pods.responding().find_map(|(probed, replica)| {
         let channel = main_channel(probed_pods, replica)?;
         let extra = replica.executed_gtids()?.difference(&own)?;
         let foreign = extra.clone().without_origin(primary.uuid(), primary.id);
@@ -55,13 +55,13 @@ fn primary_behind(probed_pods: &[ProbedPod<'_>], primary: &Server) -> Option<Fin
 }
 
 /// Servers that replicate from each other, so that the writable one has the role of a replica.
-fn circular_replication(probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
+fn circular_replication(probed_pods: &ProbedPods<'_>) -> Option<Finding> {
     let has_source = |probed: &ProbedPod<'_>| {
         let mut channels = probed.server.iter().flat_map(|server| &server.channels);
         channels.any(|channel| channel.is_receiving() && source(probed_pods, channel).is_some())
     };
     let (writable, _) =
-        responding(probed_pods).find(|(_, server)| server.is_writable && probed_pods.iter().all(has_source))?;
+        probed_pods.responding().find(|(_, server)| server.is_writable && probed_pods.iter().all(has_source))?;
     let first = format!("pod/{}", writable.name());
     let message = format!("{first} accepts writes, but every member replicates from another one");
     Some(
@@ -72,9 +72,10 @@ fn circular_replication(probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
 }
 
 /// Returns the findings that do not depend on the kind of replication.
-pub(super) fn server_findings(probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
-    let duplicates = responding(probed_pods).filter_map(|(probed, server)| {
-        let other = responding(probed_pods).find(|(one, other)| one.name() < probed.name() && other.id == server.id)?;
+pub(super) fn server_findings(probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
+    let duplicates = probed_pods.responding().filter_map(|(probed, server)| {
+        let other =
+            probed_pods.responding().find(|(one, other)| one.name() < probed.name() && other.id == server.id)?;
         (!server.is_galera()).then(|| {
             Finding::new(
                 Severity::Warning,
@@ -99,7 +100,7 @@ pub(super) fn errant_transactions(primary: &Server, replica: &Server) -> Option<
 /// While writes go on, a replica that has skipped transactions cannot be told from one that has not reached them yet.
 fn incomplete_replica(
     pod: &str,
-    probed_pods: &[ProbedPod<'_>],
+    probed_pods: &ProbedPods<'_>,
     primary: Option<&Server>,
     replica: &Server,
 ) -> Option<Finding> {

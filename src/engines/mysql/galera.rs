@@ -1,7 +1,7 @@
 //! Galera Cluster: every member is writable as long as it belongs to the Primary Component, which has quorum.
 
 use super::findings;
-use super::probed_pod::{ProbedPod, responding, version};
+use super::probed_pod::{ProbedPod, ProbedPods, version};
 use super::server::Server;
 use crate::engine::answer::one_line;
 use crate::model::{Authority, Code, Finding, Known, Member, Objection, Role, Rule, Severity, Topology, Workload};
@@ -14,9 +14,9 @@ pub(super) const SYNCED: &str = "Synced";
 pub(super) const PRIMARY: &str = "Primary";
 
 /// Builds the topology from the members' answers.
-pub(super) fn topology(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Topology {
+pub(super) fn topology(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Topology {
     let sizes: Vec<_> =
-        responding(probed_pods).filter(|(_, server)| is_serving(server)).map(|(_, server)| size(server)).collect();
+        probed_pods.responding().filter(|(_, server)| is_serving(server)).map(|(_, server)| size(server)).collect();
     let members = probed_pods.iter().map(|probed| match &probed.server {
         Ok(server) => member(probed, server),
         Err(why) => Member::unknown(probed.pod.name(), why),
@@ -42,10 +42,10 @@ pub(super) fn topology(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> To
 }
 
 /// Returns the name of the product.
-fn title(probed_pods: &[ProbedPod<'_>]) -> &'static str {
+fn title(probed_pods: &ProbedPods<'_>) -> &'static str {
     let percona =
         |server: &Server| server.variable("version_comment").is_some_and(|comment| comment.contains("XtraDB Cluster"));
-    let is_percona = responding(probed_pods).any(|(_, server)| percona(server));
+    let is_percona = probed_pods.responding().any(|(_, server)| percona(server));
     if is_percona { "Percona XtraDB Cluster" } else { "MariaDB Galera" }
 }
 
@@ -79,52 +79,51 @@ fn member(probed: &ProbedPod<'_>, server: &Server) -> Member {
 }
 
 /// Returns the blockers for stopping a member: all others must respond, belong to the Primary Component and be in sync.
-pub(super) fn objections(probed_pods: &[ProbedPod<'_>], target: &ProbedPod<'_>) -> Vec<Objection> {
-    let remaining = || probed_pods.iter().filter(|one| one.name() != target.name());
-    let blocker = |code: Rule, why: Known<String>| code.for_now(why).about(target.pod.name());
+pub(super) fn objections(probed_pods: &ProbedPods<'_>, target: &ProbedPod<'_>) -> Vec<Objection> {
+    let remaining = || probed_pods.except(target.name());
     let mut found = Vec::new();
     for one in remaining() {
         match &one.server {
             Err(why) => {
-                found.push(blocker(Rule::Quorum, Known::unknown(format!("{} does not respond: {why}", one.name()))));
+                found.push(Rule::Quorum.unknown(format!("{} does not respond: {why}", one.name())));
             }
             Ok(server) if !is_serving(server) => {
-                found.push(blocker(Rule::Quorum, Known::Value(format!("{} does not accept queries", one.name()))));
+                found.push(Rule::Quorum.transient(format!("{} does not accept queries", one.name())));
             }
             Ok(server) if state(server) != Some(SYNCED) => {
                 let state = state(server).map_or_else(|| "in an unknown state".to_owned(), one_line);
-                found.push(blocker(Rule::Quorum, Known::Value(format!("{} is {state}", one.name()))));
+                found.push(Rule::Quorum.transient(format!("{} is {state}", one.name())));
             }
             Ok(_) => {}
         }
     }
     if remaining().next().is_none() {
-        found.push(blocker(Rule::LastCopy, Known::Value("no other member has a pod".to_owned())));
+        found.push(Rule::LastCopy.transient("no other member has a pod"));
     }
-    let serving = responding(probed_pods).filter(|(_, server)| is_serving(server)).count();
+    let serving = probed_pods.responding().filter(|(_, server)| is_serving(server)).count();
     let own = target.server.as_ref().ok().filter(|server| is_serving(server)).and_then(size);
     if let Some(size) = own.filter(|size| *size < serving) {
         let why = format!("its cluster has only {size} of the {serving} members: there are several clusters");
-        found.push(blocker(Rule::LastCopy, Known::Value(why)));
+        found.push(Rule::LastCopy.transient(why));
     }
-    found
+    found.into_iter().map(|one| one.about(target.pod.name())).collect()
 }
 
 /// The evidence that members which all respond do not reach each other.
-fn describe_partition(probed_pods: &[ProbedPod<'_>]) -> Option<String> {
-    let sizes: Option<Vec<usize>> = probed_pods.iter().map(|probed| size(probed.server.as_ref().ok()?)).collect();
+fn describe_partition(probed_pods: &ProbedPods<'_>) -> Option<String> {
+    let sizes: Option<Vec<usize>> = probed_pods.iter().map(|probed| size(probed.server()?)).collect();
     let largest = sizes?.into_iter().max().filter(|size| (1..probed_pods.len()).contains(size))?;
     Some(format!(": {} members run, in partitions of at most {largest}", probed_pods.len()))
 }
 
 /// Returns the findings about the cluster.
-fn cluster_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
+fn cluster_findings(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
-    let serving: Vec<_> = responding(probed_pods).filter(|(_, server)| is_serving(server)).collect();
+    let serving: Vec<_> = probed_pods.responding().filter(|(_, server)| is_serving(server)).collect();
     let finding = |severity, code, subject: String, message: String, why: &str| {
         Finding::new(severity, code, &subject, message).why(why)
     };
-    if serving.is_empty() && responding(probed_pods).next().is_some() {
+    if serving.is_empty() && probed_pods.responding().next().is_some() {
         let unresponsive = probed_pods.iter().any(|probed| probed.server.is_err());
         let which = if unresponsive { " that responds" } else { "" };
         let evidence = describe_partition(probed_pods).unwrap_or_default();
@@ -157,7 +156,7 @@ fn cluster_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<F
         let why = "each accepts writes that the others do not have";
         found.push(finding(Severity::Critical, Code::TwoPrimaries, workload.database_display(), message, why));
     }
-    for (probed, server) in responding(probed_pods) {
+    for (probed, server) in probed_pods.responding() {
         let pod = format!("pod/{}", probed.name());
         let state = state(server).map_or_else(|| "in an unknown state".to_owned(), one_line);
         if !is_serving(server) && !serving.is_empty() {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::findings;
-use super::probed_pod::{ProbedPod, responding, version};
+use super::probed_pod::{ProbedPod, ProbedPods, version};
 use super::server::{GroupRow, Server};
 use super::topology::is_caught_up;
 use crate::engine::answer::one_line;
@@ -21,8 +21,8 @@ const UNREACHABLE: &str = "UNREACHABLE";
 const NO_MAJORITY: &str = "no member reaches a majority of the group";
 
 /// Builds the topology from the members' views.
-pub(super) fn topology(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Topology {
-    let primaries: Vec<_> = responding(probed_pods).filter(|(_, server)| role(server) == Role::Primary).collect();
+pub(super) fn topology(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Topology {
+    let primaries: Vec<_> = probed_pods.responding().filter(|(_, server)| role(server) == Role::Primary).collect();
     let primary = match primaries.as_slice() {
         [(_, server)] => Some(*server),
         [] | [_, ..] => None,
@@ -118,15 +118,15 @@ fn lag(server: &Server, primary: Option<&Server>, online: bool) -> Lag {
 }
 
 /// Chooses the view to use: the largest one of a participating member that reaches a majority.
-fn best_view<'s>(probed_pods: &'s [ProbedPod<'_>]) -> Option<&'s [GroupRow]> {
-    let views = responding(probed_pods).map(|(_, server)| server);
+fn best_view<'s>(probed_pods: &'s ProbedPods<'_>) -> Option<&'s [GroupRow]> {
+    let views = probed_pods.responding().map(|(_, server)| server);
     let participating = views.filter(|server| role(server) != Role::Detached);
     participating.map(|server| server.group.as_slice()).max_by_key(|rows| rows.len())
 }
 
 /// Finds the row of a pod in a view, by its UUID or, if that is unknown, by its host.
 fn row_of<'r>(rows: &'r [GroupRow], probed: &ProbedPod<'_>) -> Option<&'r GroupRow> {
-    let uuid = probed.server.as_ref().ok().and_then(Server::uuid);
+    let uuid = probed.server().and_then(Server::uuid);
     let same = |row: &&GroupRow| match uuid {
         Some(uuid) => row.uuid == uuid,
         None => probed.is_host(&row.host),
@@ -134,7 +134,7 @@ fn row_of<'r>(rows: &'r [GroupRow], probed: &ProbedPod<'_>) -> Option<&'r GroupR
     rows.iter().find(same)
 }
 
-fn members_without_pod(probed_pods: &[ProbedPod<'_>]) -> Known<Vec<String>> {
+fn members_without_pod(probed_pods: &ProbedPods<'_>) -> Known<Vec<String>> {
     let Some(rows) = best_view(probed_pods) else { return Known::unknown(NO_MAJORITY) };
     let unknown = rows.iter().filter(|row| !probed_pods.iter().any(|one| row_of(rows, one) == Some(row)));
     let hosts: BTreeSet<String> = unknown.map(|row| one_line(&row.host)).collect();
@@ -142,10 +142,9 @@ fn members_without_pod(probed_pods: &[ProbedPod<'_>]) -> Known<Vec<String>> {
 }
 
 /// Returns the blockers for stopping a member: the others must be a majority of the group, and all online.
-pub(super) fn objections(probed_pods: &[ProbedPod<'_>], target: &ProbedPod<'_>) -> Vec<Objection> {
-    let blocker = |code: Rule, why: Known<String>| code.for_now(why).about(target.pod.name());
+pub(super) fn objections(probed_pods: &ProbedPods<'_>, target: &ProbedPod<'_>) -> Vec<Objection> {
     let Some(rows) = best_view(probed_pods) else {
-        return vec![blocker(Rule::Quorum, Known::unknown(NO_MAJORITY))];
+        return vec![Rule::Quorum.unknown(NO_MAJORITY).about(target.pod.name())];
     };
     let own = row_of(rows, target);
     let remaining = || rows.iter().filter(|row| Some(*row) != own);
@@ -154,25 +153,25 @@ pub(super) fn objections(probed_pods: &[ProbedPod<'_>], target: &ProbedPod<'_>) 
     let mut found = Vec::new();
     let is_apart =
         |(probed, server): &(&ProbedPod<'_>, &Server)| role(server) == Role::Peer && row_of(rows, probed).is_none();
-    if let Some((probed, _)) = responding(probed_pods).find(is_apart) {
-        found.push(blocker(Rule::Clusters, Known::Value(format!("{} accepts writes in another group", probed.name()))));
+    if let Some((probed, _)) = probed_pods.responding().find(is_apart) {
+        found.push(Rule::Clusters.transient(format!("{} accepts writes in another group", probed.name())));
     }
     if let Some(row) = not_online.first() {
         let why = format!("{} is {}", one_line(&row.host), row.state.to_lowercase());
-        found.push(blocker(Rule::Quorum, Known::Value(why)));
+        found.push(Rule::Quorum.transient(why));
     }
     if own.is_some() && !is_majority(online, rows.len() - 1) {
         let why = format!("{online} of {} would remain online, which is no majority", rows.len() - 1);
-        found.push(blocker(Rule::Quorum, Known::Value(why)));
+        found.push(Rule::Quorum.transient(why));
     }
-    found
+    found.into_iter().map(|one| one.about(target.pod.name())).collect()
 }
 
 /// A group that was bootstrapped from a member with older data: a server outside has transactions of the group that it lacks.
-fn group_behind(probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
+fn group_behind(probed_pods: &ProbedPods<'_>) -> Option<Finding> {
     let (writer, group) =
-        responding(probed_pods).find(|(_, server)| matches!(role(server), Role::Primary | Role::Peer))?;
-    responding(probed_pods).filter(|(_, server)| role(server) == Role::Detached).find_map(|(probed, server)| {
+        probed_pods.responding().find(|(_, server)| matches!(role(server), Role::Primary | Role::Peer))?;
+    probed_pods.responding().filter(|(_, server)| role(server) == Role::Detached).find_map(|(probed, server)| {
         let extra = server.difference(group)?.without_origin(server.uuid(), server.id);
         let (pod, other) = (format!("pod/{}", writer.name()), probed.name());
         let message =
@@ -182,7 +181,7 @@ fn group_behind(probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
 }
 
 /// Returns the findings about the group.
-fn cluster_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
+fn cluster_findings(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
     let rows = best_view(probed_pods).unwrap_or_default();
     let down = rows.iter().filter(|row| row.state != ONLINE).map(|row| {
         let named = probed_pods.iter().find(|one| row_of(rows, one) == Some(row));
@@ -199,7 +198,8 @@ fn cluster_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<F
         )
         .why("it counts for the majority but does not participate")
     });
-    let lost: Vec<_> = responding(probed_pods)
+    let lost: Vec<_> = probed_pods
+        .responding()
         .filter(|(_, server)| !server.group.is_empty() && !has_majority(server))
         .map(|(probed, server)| format!("{} {}", probed.name(), describe_minority(server)))
         .collect();

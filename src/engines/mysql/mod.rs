@@ -12,7 +12,6 @@ mod galera;
 mod group;
 mod history;
 mod operations;
-mod probe;
 mod probed_pod;
 mod promotion;
 mod rebuild;
@@ -26,13 +25,14 @@ mod topology;
 #[cfg(test)]
 mod tests;
 
+use crate::engine::condition::judge;
 use crate::engine::peers::unresponsive_peers;
 use crate::engine::{
     AdditionMethod, Copies, Engine, FailoverManager, FixedSettings, FollowEmpty, Joining, Operations, Promoter,
     RemovalMethod, Restart, Resync,
 };
 use crate::model::{Pod, ProbeOutput, Topology, Workload};
-use probed_pod::ProbedPod;
+use probed_pod::read_pods;
 use server::Server;
 
 /// MySQL and Percona Server.
@@ -41,9 +41,10 @@ pub(super) const MYSQL: Engine = Engine {
     title: "MySQL",
     is_verified: true,
     recognition: &recognise::MYSQL,
-    probes: |_, _, container| vec![probe::probe(container)],
+    probes: |_, _, container| vec![server::probe(container)],
     read,
-    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    removal: RemovalMethod::Steps(removal::removal),
+    conditions: &[judge::<removal::RemovalCheck>, judge::<promotion::PromotionCheck>],
     resync: Resync::Verified(rebuild::rebuild),
     restart: Restart {
         // Listing the tables by storage engine opens all their files.
@@ -53,15 +54,14 @@ pub(super) const MYSQL: Engine = Engine {
         ..Restart::PLAIN
     },
     promoter: Some(Promoter {
-        judge: promotion::judge,
         measure_data_loss: promotion::measure_data_loss,
         repair: promotion::repair,
         disconnect_clients: || Some(operations::DISCONNECT_CLIENTS.with(&[])),
         manager: FailoverManager { is_active: promotion::is_group, ..FailoverManager::NONE },
         ..Promoter::new(promotion::promotion, 3306)
     }),
-    role_probes: &[probe::ID],
-    without_free_text: |id, text| (id == probe::ID).then(|| result_tables::without_error_texts(text)),
+    role_probes: &[server::ID],
+    without_free_text: |id, text| (id == server::ID).then(|| result_tables::without_error_texts(text)),
     operations: Operations { pipes: operations::PIPES, cleanups: operations::CLEANUPS, ..operations::OPERATIONS },
     copies: Copies { follow_empty: FollowEmpty::FirstPeer, ..Copies::USUAL },
     fixed_settings: FixedSettings { memory: "innodb_buffer_pool_size", cpu: "its I/O and replication threads" },
@@ -86,10 +86,9 @@ pub(super) const MARIADB: Engine = Engine {
 
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let probed_pods = read_pods(pods, outputs);
-    let servers = || probed_pods.iter().filter_map(|probed| probed.server.as_ref().ok());
-    let mut topology = if servers().any(Server::is_galera) {
+    let mut topology = if probed_pods.servers().any(Server::is_galera) {
         galera::topology(workload, &probed_pods)
-    } else if servers().any(Server::is_group_member) {
+    } else if probed_pods.servers().any(Server::is_group_member) {
         let mut topology = group::topology(workload, &probed_pods);
         topology.objections.extend(unresponsive_peers(&topology.members, outputs));
         topology
@@ -97,11 +96,6 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
         topology::topology(&probed_pods)
     };
     let product = |server: &Server| if server.is_mariadb() { MARIADB.title } else { MYSQL.title }.to_owned();
-    topology.title = topology.title.or_else(|| servers().next().map(product));
+    topology.title = topology.title.or_else(|| probed_pods.servers().next().map(product));
     topology
-}
-
-/// Parses the answer of every pod.
-fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> Vec<ProbedPod<'a>> {
-    pods.iter().map(|pod| ProbedPod { pod, server: Server::read(outputs, pod) }).collect()
 }

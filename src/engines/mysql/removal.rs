@@ -4,30 +4,33 @@
 //! The source of a removed replica may list it for a long time. The plan does not wait for that: the source retains no binary log
 //! for it, and accepts it again if it returns.
 
+use serde::{Deserialize, Serialize};
+
 use super::channel::Channel;
-use super::probed_pod::ProbedPod;
+use super::probed_pod::{ProbedPod, ProbedPods};
 use super::server::Server;
 use super::{findings, galera, group, read_pods};
+use crate::engine::condition::Condition;
 use crate::engine::removal::{check_no_followers, for_good};
 use crate::engine::shortage::quorum_at_risk;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Known, Objection, ObjectionKind, Role, Rule, Verdict};
-use crate::plan::{Check, EngineCheck};
 
 /// Returns the objections against removing a member, and the checks after its removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     let probed_pods = read_pods(answers.pods, answers.outputs);
-    let Some(probed) = probed_pods.iter().find(|one| one.name() == request.name.as_str()) else {
+    let Some(probed) = probed_pods.named(request.name.as_str()) else {
         return Removal::default();
     };
-    let servers = || probed_pods.iter().filter_map(|one| one.server.as_ref().ok());
-    if request.remaining.is_empty() && servers().any(|server| server.is_galera() || server.is_group_member()) {
+    if request.remaining.is_empty()
+        && probed_pods.servers().any(|server| server.is_galera() || server.is_group_member())
+    {
         let rule = "a cluster that is stopped completely must be bootstrapped manually";
         let objection = Rule::CopyKept.permanent("no member would remain").limit(rule);
-        Removal { objections: vec![objection], ..Removal::default() }
-    } else if servers().any(Server::is_galera) {
+        Removal::refused(vec![objection])
+    } else if probed_pods.servers().any(Server::is_galera) {
         galera_removal(&probed_pods, probed, request)
-    } else if servers().any(Server::is_group_member) {
+    } else if probed_pods.servers().any(Server::is_group_member) {
         let mut removal = group_removal(&probed_pods, probed, request);
         // A member of the group may be ahead of the primary only because it was probed later.
         if probed.server.as_ref().is_ok_and(|server| group::role(server) == Role::Detached) {
@@ -40,27 +43,27 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 }
 
 /// Removing a replica would stop its own replicas and discard its errant transactions.
-fn replica_removal(answers: &ProbeAnswers<'_>, probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>) -> Removal {
+fn replica_removal(answers: &ProbeAnswers<'_>, probed_pods: &ProbedPods<'_>, probed: &ProbedPod<'_>) -> Removal {
     let hint = "make them replicate from the primary first (`CHANGE REPLICATION SOURCE TO`, `CHANGE MASTER TO`)";
     let objections = check_no_followers(answers, &probed.pod.name(), hint)
         .into_iter()
         .chain(check_no_errant_transactions(answers, probed_pods, probed))
         .collect();
-    Removal { objections, ..Removal::default() }
+    Removal::refused(objections)
 }
 
 fn check_no_errant_transactions(
     answers: &ProbeAnswers<'_>,
-    probed_pods: &[ProbedPod<'_>],
+    probed_pods: &ProbedPods<'_>,
     probed: &ProbedPod<'_>,
 ) -> Option<Objection> {
-    let server = probed.server.as_ref().ok()?;
+    let server = probed.server()?;
     // Several primaries are an objection of their own. In a multi-primary group, every member has the transactions of the group.
     let is_writable = |one: &&ProbedPod<'_>| {
         let role = answers.topology.member(&one.pod.name()).and_then(|member| member.role.value());
         one.name() != probed.name() && matches!(role, Some(Role::Primary | Role::Peer | Role::StandbyLeader))
     };
-    let primary = probed_pods.iter().filter(is_writable).find_map(|one| one.server.as_ref().ok())?;
+    let primary = probed_pods.iter().filter(is_writable).find_map(|one| one.server())?;
     let rule = "a member with the only copy of data cannot be removed";
     let member = answers.topology.member(&probed.pod.name())?;
     let is_receiving = member.receiving == Some(Known::Value(true));
@@ -89,7 +92,7 @@ fn check_no_errant_transactions(
 }
 
 /// Asynchronous replicas of a cluster do not vote.
-fn remaining_voters(probed_pods: &[ProbedPod<'_>], request: &RemovalRequest<'_>, votes: fn(&Server) -> bool) -> usize {
+fn remaining_voters(probed_pods: &ProbedPods<'_>, request: &RemovalRequest<'_>, votes: fn(&Server) -> bool) -> usize {
     probed_pods
         .iter()
         .filter(|one| {
@@ -98,7 +101,7 @@ fn remaining_voters(probed_pods: &[ProbedPod<'_>], request: &RemovalRequest<'_>,
         .count()
 }
 
-fn group_removal(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Removal {
+fn group_removal(probed_pods: &ProbedPods<'_>, probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Removal {
     let mut objections: Vec<_> = group::objections(probed_pods, probed).into_iter().map(to_objection).collect();
     objections.extend(quorum_at_risk(
         remaining_voters(probed_pods, request, |server| {
@@ -106,26 +109,22 @@ fn group_removal(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, request:
         }),
         "member",
     ));
-    let uuid = probed.server.as_ref().ok().and_then(Server::uuid);
+    let uuid = probed.server().and_then(Server::uuid);
     let description = format!("the remaining members no longer list {} in their group", probed.name());
-    let left = uuid.map(|uuid| Check::Engine(EngineCheck::new("left-group", &[("member", uuid)], description)));
+    let left = uuid.map(|uuid| RemovalCheck::LeftGroup { member: uuid.to_owned() }.of(probed.name(), description));
     Removal { objections, removed_when: left.into_iter().collect(), ..Removal::default() }
 }
 
-fn galera_removal(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Removal {
+fn galera_removal(probed_pods: &ProbedPods<'_>, probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Removal {
     let mut objections: Vec<_> = galera::objections(probed_pods, probed).into_iter().map(to_objection).collect();
     objections.extend(quorum_at_risk(remaining_voters(probed_pods, request, Server::is_galera), "member"));
-    let serving: Vec<_> = probed_pods
-        .iter()
-        .filter_map(|one| one.server.as_ref().ok())
-        .filter(|server| galera::is_serving(server))
-        .collect();
+    let serving: Vec<_> = probed_pods.servers().filter(|server| galera::is_serving(server)).collect();
     // An arbitrator (garbd) counts as a member and has no pod.
     let others =
         serving.first().and_then(|server| galera::size(server)).unwrap_or_default().saturating_sub(serving.len());
     let size = (request.remaining.len() + others).to_string();
     let description = format!("the remaining members are in sync in a cluster of {size}");
-    let smaller = Check::Engine(EngineCheck::new("galera-size", &[("size", &size)], description));
+    let smaller = RemovalCheck::GaleraSize { size }.of(probed.name(), description);
     let removed_when = if request.remaining.is_empty() { Vec::new() } else { vec![smaller] };
     Removal { objections, removed_when, ..Removal::default() }
 }
@@ -137,27 +136,38 @@ fn to_objection(objection: Objection) -> Objection {
     Objection { kind, ..for_good(objection) }.limit("the remaining members must be healthy and have quorum")
 }
 
-/// Judges from the answers of the remaining members whether a member has been removed.
-pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-    let probed_pods = read_pods(answers.pods, answers.outputs);
-    match check.code.as_str() {
-        "left-group" => judge_all(&probed_pods, |server| {
-            let listed = server.group.iter().any(|row| row.uuid == check.param("member"));
-            listed.then(|| "still lists it in its group".to_owned())
-        }),
-        "galera-size" => judge_all(&probed_pods, |server| {
-            let size = galera::size(server);
-            let synced = galera::is_serving(server) && galera::state(server) == Some(galera::SYNCED);
-            let matches = synced && size.is_some_and(|size| size.to_string() == check.param("size"));
-            let state = galera::state(server).unwrap_or("in an unknown state");
-            (!matches).then(|| format!("is {state} in a cluster of {}", size.unwrap_or_default()))
-        }),
-        other => Verdict::broken(format!("MySQL and MariaDB have no check named {other}")),
+/// The checks that a member has been removed. They are judged by the answers of the remaining ones.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(super) enum RemovalCheck {
+    /// `member` is its UUID.
+    LeftGroup {
+        member: String,
+    },
+    GaleraSize {
+        size: String,
+    },
+}
+
+impl Condition for RemovalCheck {
+    fn judge(&self, _: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        judge_all(&answers.parse(Server::read), |server| match self {
+            Self::LeftGroup { member } => {
+                server.group.iter().any(|row| row.uuid == *member).then(|| "still lists it in its group".to_owned())
+            }
+            Self::GaleraSize { size: expected } => {
+                let size = galera::size(server);
+                let synced = galera::is_serving(server) && galera::state(server) == Some(galera::SYNCED);
+                let matches = synced && size.is_some_and(|size| size.to_string() == *expected);
+                let state = galera::state(server).unwrap_or("in an unknown state");
+                (!matches).then(|| format!("is {state} in a cluster of {}", size.unwrap_or_default()))
+            }
+        })
     }
 }
 
 /// Requires the condition on all remaining members; one that does not respond has not met it yet.
-fn judge_all(probed_pods: &[ProbedPod<'_>], missing: impl Fn(&Server) -> Option<String>) -> Verdict {
+fn judge_all(probed_pods: &ProbedPods<'_>, missing: impl Fn(&Server) -> Option<String>) -> Verdict {
     probed_pods.iter().fold(Verdict::Holds, |sum, one| {
         sum.and(match one.server.as_ref().map(&missing) {
             Ok(None) => Verdict::Holds,

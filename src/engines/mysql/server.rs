@@ -1,13 +1,24 @@
-//! The state of one server.
+//! The probe of a server, and the state that it reports.
 
 use std::collections::BTreeMap;
 
 use super::channel::Channel;
 use super::history::Gtids;
-use super::probe;
 use super::result_tables::{ResultTables, Row, cell, filters};
 use crate::engine::answer;
-use crate::model::{Known, Pod, ProbeOutput, Sessions};
+use crate::engine::script::probe_argv;
+use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput, Sessions};
+
+/// Identifies the answer of this probe.
+pub(super) const ID: &str = "mysql";
+
+/// Finds the client, user and password inside the container, then queries the tables.
+const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("probe.sh"));
+
+/// Builds the probe. It opens two connections with the server's own client.
+pub(super) fn probe(container: &ContainerName) -> Probe {
+    Probe { id: ID, container: container.clone(), argv: probe_argv(SCRIPT, &[]) }
+}
 
 /// The tables that `probe.sh` queries. A value that the server does not have is missing, never zero.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,7 +74,7 @@ pub(super) struct GroupRow {
 impl Server {
     /// Parses the answer of one pod. An incomplete answer is an error.
     pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
-        Self::parse(answer::stdout_of(outputs, pod, probe::ID)?)
+        Self::parse(answer::stdout_of(outputs, pod, ID)?)
     }
 
     fn parse(text: &str) -> Result<Self, String> {

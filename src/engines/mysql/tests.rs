@@ -1,4 +1,4 @@
-use super::{MARIADB, MYSQL, probe};
+use super::{MARIADB, MYSQL, server};
 use crate::engine::{ProbeAnswers, RemovalRequest};
 use crate::engines::tests::{pod, probe_result, probe_stdout, read, recorded, roles, without_pod};
 use crate::model::{
@@ -14,7 +14,7 @@ pub(in crate::engines::mysql) fn pods() -> Vec<Pod> {
 }
 
 pub(in crate::engines::mysql) fn answer(folder: &str, scene: &str, pod: &str) -> ProbeOutput {
-    probe_stdout(pod, probe::ID, &recorded(&format!("{folder}/{scene}-{pod}.txt")))
+    probe_stdout(pod, server::ID, &recorded(&format!("{folder}/{scene}-{pod}.txt")))
 }
 
 /// Reads a scene that was recorded on some of the members.
@@ -170,7 +170,7 @@ fn replicas_of_replicas_are_recognised() {
     // The lag of a replica of a replica cannot be measured in the primary's binary log.
     let older = recorded("mysql/9.7.4/chained-db-2.txt").replace(":1-9", ":1-8");
     let outputs =
-        [answer(MY, "chained", "db-0"), answer(MY, "chained", "db-1"), probe_stdout("db-2", probe::ID, &older)];
+        [answer(MY, "chained", "db-0"), answer(MY, "chained", "db-1"), probe_stdout("db-2", server::ID, &older)];
     let lag = read(&MYSQL, &pods(), &outputs).members[2].lag.clone().unwrap();
     assert_eq!(lag.bytes, Known::unknown("replicates through db-1"));
 }
@@ -204,7 +204,7 @@ fn semi_synchronous_replication_counts_the_replicas_that_acknowledge() {
         .replace("version\t", "rpl_semi_sync_source_enabled\tON\nversion\t")
         .replace("Rpl_semi_sync_replica_status\t", "Rpl_semi_sync_source_status\tOFF\nRpl_semi_sync_replica_status\t");
     assert!(replica.contains("rpl_semi_sync_source_enabled") && replica.contains("Rpl_semi_sync_source_status"));
-    let outputs = [probe_stdout("db-0", probe::ID, &primary), probe_stdout("db-1", probe::ID, &replica)];
+    let outputs = [probe_stdout("db-0", server::ID, &primary), probe_stdout("db-1", server::ID, &replica)];
     assert!(!codes(&read(&MYSQL, &pods()[..2], &outputs)).iter().any(|(code, _)| *code == Code::SemiSyncOff));
 }
 
@@ -229,7 +229,7 @@ fn a_registered_replica_without_a_pod_is_listed_only_when_all_members_respond() 
 fn servers_with_the_same_server_id_are_found() {
     let duplicate = recorded("mysql/9.7.4/healthy-db-2.txt").replace("server_id\t102", "server_id\t101");
     let outputs =
-        [answer(MY, "healthy", "db-0"), answer(MY, "healthy", "db-1"), probe_stdout("db-2", probe::ID, &duplicate)];
+        [answer(MY, "healthy", "db-0"), answer(MY, "healthy", "db-1"), probe_stdout("db-2", server::ID, &duplicate)];
     assert_eq!(codes(&read(&MYSQL, &pods(), &outputs)), [(Code::ServerIdShared, "pod/db-2")]);
 }
 
@@ -237,7 +237,7 @@ fn servers_with_the_same_server_id_are_found() {
 fn lag_without_gtids_is_measured_by_binary_log_position() {
     let plain = |name: &str| {
         let text = recorded(&format!("mysql/9.7.4/stopped-{name}.txt")).replace("gtid_mode\tON", "gtid_mode\tOFF");
-        probe_stdout(name, probe::ID, &text)
+        probe_stdout(name, server::ID, &text)
     };
     let topology = read(&MYSQL, &pods(), &NAMES.map(plain));
     let bytes = |at: usize| topology.members[at].lag.as_ref().map(|lag: &Lag| lag.bytes.clone());
@@ -247,7 +247,7 @@ fn lag_without_gtids_is_measured_by_binary_log_position() {
 #[test]
 fn a_read_only_server_without_a_source_is_detached() {
     let fenced = recorded("mysql/9.7.4/healthy-db-0.txt").replace("read_only\tOFF", "read_only\tON");
-    let topology = read(&MYSQL, &pods(), &[probe_stdout("db-0", probe::ID, &fenced)]);
+    let topology = read(&MYSQL, &pods(), &[probe_stdout("db-0", server::ID, &fenced)]);
     assert_eq!(roles(&topology)[0], Some(Role::Detached));
 }
 
@@ -260,8 +260,8 @@ fn errant_transactions_of_a_detached_server_are_found() {
             &MYSQL,
             &pods(),
             &[
-                probe_stdout("db-0", probe::ID, &fenced.replace(":1-3", last)),
-                probe_stdout("db-1", probe::ID, &primary),
+                probe_stdout("db-0", server::ID, &fenced.replace(":1-3", last)),
+                probe_stdout("db-1", server::ID, &primary),
             ],
         );
         topology.findings.iter().map(|finding| finding.message.clone()).collect::<Vec<_>>()
@@ -382,7 +382,7 @@ fn a_member_with_replicas_or_errant_transactions_is_not_removed() {
     // The recorded chain with db-1 and db-2 exchanged.
     let renamed = |name: &str| recorded(&format!("mysql/9.7.4/chained-{name}.txt")).replace("db-1.db", "db-2.db");
     let chained = [("db-1", renamed("db-2")), ("db-2", renamed("db-1"))];
-    let swapped = chained.map(|(name, text)| probe_stdout(name, probe::ID, &text));
+    let swapped = chained.map(|(name, text)| probe_stdout(name, server::ID, &text));
     let pods = pods();
     let pods: Vec<&Pod> = pods.iter().collect();
     let outputs = [answer(MY, "chained", "db-0"), swapped[0].clone(), swapped[1].clone()];
@@ -402,28 +402,28 @@ fn a_member_with_replicas_or_errant_transactions_is_not_removed() {
     assert_eq!(cascade.measured, "db-2 has replicas: db-1");
 
     let with_errant = recorded("mysql/9.7.4/errant-db-1.txt").replace("server_id\t101", "server_id\t102");
-    let outputs = [answer(MY, "errant", "db-0"), probe_stdout("db-2", probe::ID, &with_errant)];
+    let outputs = [answer(MY, "errant", "db-0"), probe_stdout("db-2", server::ID, &with_errant)];
     let outputs: Vec<&ProbeOutput> = outputs.iter().collect();
     let topology = MYSQL.read(&Workload::default(), &pods, &outputs);
     let answers = ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology };
     let objections = MYSQL.removal(&answers, &request).objections;
-    assert_eq!(objections.iter().map(|one| one.rule.code()).collect::<Vec<_>>(), ["errant"]);
+    assert_eq!(objections.iter().map(|one| one.rule.code()).collect::<Vec<_>>(), ["history"]);
 }
 
 #[test]
 fn removal_from_a_group_or_galera_cluster_keeps_quorum_and_is_checked_on_the_others() {
     let (objections, checks) = removal(MY, "group-healthy", &NAMES);
-    assert_eq!(objections, [("quorum", "2 members would remain".to_owned())]);
+    assert_eq!(objections, [("tolerance", "2 members would remain".to_owned())]);
     assert!(judged(&checks[0], MY, "group-healthy").is(ObjectionKind::Transient));
     assert_eq!(judged(&checks[0], MY, "group-left"), Verdict::Holds);
 
     let (objections, checks) = removal(MARIA, "galera-healthy", &NAMES);
-    assert_eq!(objections, [("quorum", "2 members would remain".to_owned())]);
+    assert_eq!(objections, [("tolerance", "2 members would remain".to_owned())]);
     assert_eq!(checks[0].param("size"), "2");
     assert!(judged(&checks[0], MARIA, "galera-healthy").is(ObjectionKind::Transient));
     assert_eq!(judged(&checks[0], MARIA, "galera-left"), Verdict::Holds);
     let (objections, _) = removal(MARIA, "galera-desynced", &NAMES);
-    assert!(objections.contains(&("quorum", "db-1 is Donor/Desynced".to_owned())), "{objections:?}");
+    assert!(objections.contains(&("quorumKept", "db-1 is Donor/Desynced".to_owned())), "{objections:?}");
     let unknown = EngineCheck::new("other", &[], "");
     assert!(judged(&unknown, MY, "healthy").is(ObjectionKind::Permanent));
 }
@@ -434,7 +434,7 @@ fn incomplete_output_is_unknown() {
     {
         let whole = recorded(&format!("{file}.txt"));
         for end in (0..whole.trim_end().len()).filter(|end| whole.is_char_boundary(*end)) {
-            let topology = read(&MYSQL, &[pod("db-0")], &[probe_stdout("db-0", probe::ID, &whole[..end])]);
+            let topology = read(&MYSQL, &[pod("db-0")], &[probe_stdout("db-0", server::ID, &whole[..end])]);
             let why = topology.members[0].role.why().unwrap_or_else(|| panic!("{file} cut at {end}"));
             assert_eq!(topology.members[0], Member::unknown("db-0".into(), why));
             assert_eq!((&topology.findings, without_pod(&topology), &topology.sync), (&vec![], None, &None));
@@ -453,7 +453,7 @@ fn unexpected_output_is_unknown() {
         whole.replace("server_id\t101\n", ""),
         whole.replace("variables\n", "others\n"),
     ] {
-        let topology = read(&MYSQL, &[pod("db-1")], &[probe_stdout("db-1", probe::ID, &text)]);
+        let topology = read(&MYSQL, &[pod("db-1")], &[probe_stdout("db-1", server::ID, &text)]);
         assert!(topology.members[0].role.why().is_some(), "{text}");
     }
 }
@@ -462,7 +462,7 @@ fn unexpected_output_is_unknown() {
 fn a_refused_password_is_unknown_with_the_servers_error() {
     let stderr = "ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: YES)\n";
     let refused = Answer::Ended { exit_code: 1, stdout: String::new(), stderr: stderr.to_owned() };
-    let outputs = [answer(MY, "healthy", "db-0"), probe_result("db-1", probe::ID, refused)];
+    let outputs = [answer(MY, "healthy", "db-0"), probe_result("db-1", server::ID, refused)];
     let topology = read(&MYSQL, &pods(), &outputs);
     let why = format!("exit code 1: {}", stderr.trim());
     assert_eq!(topology.members[1], Member::unknown("db-1".into(), &why));

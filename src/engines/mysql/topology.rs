@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::channel::Channel;
 use super::completeness::{missing_history, skipped};
-use super::probed_pod::{ProbedPod, display_name, member as registered_member, responding, source, version};
+use super::probed_pod::{ProbedPod, ProbedPods, display_name, member as registered_member, source, version};
 use super::server::{RegisteredReplica, Server};
 use super::{findings, semi_sync};
 use crate::engine::answer::one_line;
@@ -14,7 +14,7 @@ use crate::model::{Authority, Known, Lag, Member, Role, SyncRule, SyncState, Top
 type Primary<'s, 'a> = Result<(&'s ProbedPod<'a>, &'s Server), String>;
 
 /// Builds the topology from the members' answers.
-pub(super) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
+pub(super) fn topology(probed_pods: &ProbedPods<'_>) -> Topology {
     let primary = primary(probed_pods);
     let sync = primary.as_ref().ok().and_then(|(_, server)| sync_rule(server));
     let members = probed_pods.iter().map(|probed| match &probed.server {
@@ -40,9 +40,9 @@ pub(super) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
 }
 
 /// Returns the server outside the database from which all members replicate. Only a member that receives proves that it exists.
-fn upstream(probed_pods: &[ProbedPod<'_>]) -> Option<String> {
+fn upstream(probed_pods: &ProbedPods<'_>) -> Option<String> {
     let outside = |probed: &ProbedPod<'_>| {
-        let channel = main_channel(probed_pods, probed.server.as_ref().ok()?)?;
+        let channel = main_channel(probed_pods, probed.server()?)?;
         source(probed_pods, channel).is_none().then(|| (channel.is_receiving(), one_line(&channel.host)))
     };
     let sources: Vec<(bool, String)> = probed_pods.iter().map(outside).collect::<Option<_>>()?;
@@ -51,7 +51,7 @@ fn upstream(probed_pods: &[ProbedPod<'_>]) -> Option<String> {
 
 /// Returns the role of a server. With a channel it is a replica, even if it is writable; a writable server without a
 /// channel is a primary, even without replicas.
-pub(super) fn role(probed_pods: &[ProbedPod<'_>], server: &Server) -> Role {
+pub(super) fn role(probed_pods: &ProbedPods<'_>, server: &Server) -> Role {
     if server.channels.is_empty() {
         return if server.is_writable { Role::Primary } else { Role::Detached };
     }
@@ -62,9 +62,9 @@ pub(super) fn role(probed_pods: &[ProbedPod<'_>], server: &Server) -> Role {
 }
 
 /// Returns the primary, if there is exactly one.
-fn primary<'s, 'a>(probed_pods: &'s [ProbedPod<'a>]) -> Primary<'s, 'a> {
+fn primary<'s, 'a>(probed_pods: &'s ProbedPods<'a>) -> Primary<'s, 'a> {
     let found: Vec<_> =
-        responding(probed_pods).filter(|(_, server)| role(probed_pods, server) == Role::Primary).collect();
+        probed_pods.responding().filter(|(_, server)| role(probed_pods, server) == Role::Primary).collect();
     match found.as_slice() {
         [one] => Ok(*one),
         [] if probed_pods.iter().any(|probed| probed.server.is_err()) => Err("no primary answered".to_owned()),
@@ -75,7 +75,7 @@ fn primary<'s, 'a>(probed_pods: &'s [ProbedPod<'a>]) -> Primary<'s, 'a> {
 
 /// Builds the member of a server that responded.
 fn member(
-    probed_pods: &[ProbedPod<'_>],
+    probed_pods: &ProbedPods<'_>,
     probed: &ProbedPod<'_>,
     server: &Server,
     primary: &Primary<'_, '_>,
@@ -107,9 +107,9 @@ fn member(
 
 /// Names the replicas of a server. A replica that has switched to another source stays registered with the old one for a
 /// while, so its own channels decide.
-fn followers(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, server: &Server) -> Vec<String> {
+fn followers(probed_pods: &ProbedPods<'_>, probed: &ProbedPod<'_>, server: &Server) -> Vec<String> {
     let has_other_source = |row: &&RegisteredReplica| {
-        let follower = registered_member(probed_pods, row).and_then(|member| member.server.as_ref().ok());
+        let follower = registered_member(probed_pods, row).and_then(|member| member.server());
         let from = |channel| source(probed_pods, channel).is_none_or(|source| source.name() == probed.name());
         follower.is_some_and(|follower| !follower.channels.iter().any(from))
     };
@@ -117,7 +117,7 @@ fn followers(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, server: &Ser
 }
 
 /// Returns the most relevant channel: one from a member of the StatefulSet, or else the first.
-pub(super) fn main_channel<'s>(probed_pods: &[ProbedPod<'_>], server: &'s Server) -> Option<&'s Channel> {
+pub(super) fn main_channel<'s>(probed_pods: &ProbedPods<'_>, server: &'s Server) -> Option<&'s Channel> {
     let inside = server.channels.iter().find(|channel| source(probed_pods, channel).is_some());
     inside.or_else(|| server.channels.first())
 }
@@ -125,7 +125,7 @@ pub(super) fn main_channel<'s>(probed_pods: &[ProbedPod<'_>], server: &'s Server
 /// Returns the lag of a replica.
 ///
 /// The servers are probed one after another: a replica may already be ahead of the primary's answer, which counts as zero.
-fn lag(probed_pods: &[ProbedPod<'_>], server: &Server, channel: &Channel, primary: &Primary<'_, '_>) -> Lag {
+fn lag(probed_pods: &ProbedPods<'_>, server: &Server, channel: &Channel, primary: &Primary<'_, '_>) -> Lag {
     let unknown = |why: String| Lag::unknown(why);
     let (primary_pod, primary_server) = match primary {
         Ok(primary) => primary,
@@ -193,11 +193,11 @@ fn sync_state(server: &Server, sync_rule: Option<&SyncRule>) -> SyncState {
 }
 
 /// Names the registered replicas without a pod. They are unknown if a member did not respond: it may be one of them.
-fn members_without_pod(probed_pods: &[ProbedPod<'_>]) -> Known<Vec<String>> {
+fn members_without_pod(probed_pods: &ProbedPods<'_>) -> Known<Vec<String>> {
     if let Some(unresponsive) = probed_pods.iter().find(|probed| probed.server.is_err()) {
         return Known::unknown(format!("{} does not respond", unresponsive.name()));
     }
-    let rows = responding(probed_pods).flat_map(|(_, server)| &server.registered);
+    let rows = probed_pods.responding().flat_map(|(_, server)| &server.registered);
     let unknown = rows.filter(|row| registered_member(probed_pods, row).is_none());
     let names: BTreeSet<String> = unknown.map(|row| display_name(probed_pods, row)).collect();
     Known::Value(names.into_iter().collect())

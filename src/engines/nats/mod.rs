@@ -6,12 +6,12 @@
 
 mod removal;
 mod server;
-mod streams;
 mod topology;
 
 #[cfg(test)]
 mod tests;
 
+use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::{Engine, RemovalMethod, Resync};
 
@@ -31,7 +31,8 @@ pub(super) const ENGINE: Engine = Engine {
     recognition: &FINGERPRINT,
     probes: |_, _, container| vec![server::probe(container)],
     read: topology::topology,
-    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    removal: RemovalMethod::Steps(removal::removal),
+    conditions: &[judge::<WithId<removal::ServerState>>],
     leader_transfer_hint: Some(
         "each stream has its own leader: `nats stream cluster step-down` moves it; `nats server cluster \
               step-down` moves the leader of the JetStream meta group",

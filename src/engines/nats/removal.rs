@@ -2,18 +2,20 @@
 //!
 //! A running server that is removed from the meta group stops serving immediately, before its replicas exist elsewhere.
 
+use serde::{Deserialize, Serialize};
+
 use super::server::Answer;
-use super::topology::{ProbedPod, voting_group};
+use super::topology::{ProbedPods, read_pods, voting_group};
 use crate::engine::answer::one_line;
+use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Parameter::Word;
 use crate::engine::operation::operations;
-use crate::engine::removal::{current_objections, none_remaining};
+use crate::engine::removal::{ClusterAdmin, current_objections, holds_if, none_remaining};
 use crate::engine::script::change_argv;
-use crate::engine::voting_group::VotingMember;
-use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{ContainerName, Objection, Pod, Rule, Verdict};
+use crate::engine::{MemberServer, ProbeAnswers, Removal, RemovalRequest};
+use crate::model::{Objection, Rule, Verdict};
 use crate::phrase::{count, few};
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Operation, Step, Timeout, Undo, When};
+use crate::plan::{Check, Step, Timeout, Undo, When};
 
 /// Moving large streams takes hours.
 const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
@@ -35,10 +37,10 @@ operations! {
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
+    let probed_pods = read_pods(answers.pods, answers.outputs);
     let group = voting_group(&probed_pods);
-    let own = probed_pods.iter().find(|probed| probed.pod.meta.name == request.name.0);
-    let (pod, answer) = match own.map(|own| (own.pod, &own.answer)) {
+    let own = probed_pods.named(request.name.as_str());
+    let (pod, answer) = match own.map(|own| (own.pod, &own.server)) {
         Some((pod, Ok(answer))) => (pod, answer),
         Some((_, Err(why))) => return unknown(why),
         None => return unknown("pod not found"),
@@ -57,31 +59,27 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         let has_streams = answer.streams.iter().flatten().next().is_some();
         let rule = "another server must be able to take over the streams";
         objections.extend(has_streams.then(|| Rule::CopyKept.permanent("its streams would be lost").limit(rule)));
-        return Removal { objections, ..Removal::default() };
+        return Removal::refused(objections);
     };
     objections.extend((!answer.has_system_account).then(no_system_account));
     objections.extend(too_few_servers(&probed_pods, group.count_remaining_voters(request)));
-    let (Some(container), Some(exec_target)) = (request.container.clone(), request.any_remaining_pod()) else {
-        return Removal { objections, ..Removal::default() };
+    let (Some(own), Some(admin)) = (request.own_server(pod), request.admin(&member.id)) else {
+        return Removal::refused(objections);
     };
-    let server = RemovedServer { pod, name: &answer.server.name, member };
+    let step_down = group.is_leader(&pod.meta.name).then(|| step_down(&admin));
+    let before = step_down.into_iter().chain([drain(&admin, &own, &answer.server.name)]);
     Removal {
         objections,
-        before: group
-            .is_leader(&pod.meta.name)
-            .then(|| server.step_down(&exec_target))
-            .into_iter()
-            .chain([server.drain(container)])
-            .collect(),
-        still_empty: Some(server.is_empty()),
-        after: vec![server.remove_peer(&exec_target)],
+        before: before.map(|step| request.when_safe(step)).collect(),
+        still_empty: Some(is_empty(&admin)),
+        after: vec![remove_peer(&admin, &answer.server.name)],
         ..Removal::default()
     }
 }
 
 fn unknown(why: &str) -> Removal {
     let rule = "the cluster state must be known";
-    Removal { objections: vec![Rule::QuorumKept.unknown(why).limit(rule)], ..Removal::default() }
+    Removal::refused(vec![Rule::QuorumKept.unknown(why).limit(rule)])
 }
 
 fn no_system_account() -> Objection {
@@ -94,9 +92,9 @@ fn no_system_account() -> Objection {
 }
 
 /// Each replica needs its own server.
-fn too_few_servers(probed_pods: &[ProbedPod<'_>], remaining: usize) -> Option<Objection> {
+fn too_few_servers(probed_pods: &ProbedPods<'_>, remaining: usize) -> Option<Objection> {
     let all =
-        probed_pods.iter().flat_map(|probed| probed.answer.iter().flat_map(|answer| answer.streams.iter().flatten()));
+        probed_pods.iter().flat_map(|probed| probed.server.iter().flat_map(|answer| answer.streams.iter().flatten()));
     let mut over_replicated: Vec<String> =
         all.filter(|one| one.replica_count() > remaining).map(|one| one_line(&one.name)).collect();
     over_replicated.sort_unstable();
@@ -111,105 +109,69 @@ fn too_few_servers(probed_pods: &[ProbedPod<'_>], remaining: usize) -> Option<Ob
     })
 }
 
-/// The server that is removed.
-struct RemovedServer<'a> {
-    pod: &'a Pod,
-    name: &'a str,
-    member: &'a VotingMember,
+/// Builds a check whose description ends with the pod.
+fn check(admin: &ClusterAdmin<'_>, state: ServerState, description: &str) -> Check {
+    WithId::new(&admin.id, state).of(admin.name, format!("{description} {}", admin.name))
 }
 
-impl RemovedServer<'_> {
-    fn check(&self, code: &str, description: &str) -> Check {
-        let pod = &self.pod.meta.name;
-        Check::Engine(EngineCheck::new(code, &[("pod", pod), ("id", &self.member.id)], format!("{description} {pod}")))
-    }
-
-    fn is_empty(&self) -> Check {
-        self.check("empty", "no streams are on")
-    }
-
-    /// Sends a request as the system account.
-    fn request((pod, container): &(ObjectRef, ContainerName), description: String, operation: Operation) -> Effect {
-        Effect::Poll { pod: pod.clone(), container: container.clone(), description, operation }
-    }
-
-    fn step_down(&self, exec_target: &(ObjectRef, ContainerName)) -> Step {
-        let not_leader = self.check("not-leader", "the meta leader is not");
-        let description =
-            format!("move the JetStream meta leader from {} to another server (step-down)", self.pod.meta.name);
-        Step {
-            when: When::UnlessApplied,
-            requires: vec![Check::SafeToRemove { pod: self.pod.name() }],
-            effect: Self::request(exec_target, description, STEP_DOWN.with(&[])),
-            applied_when: AppliedWhen::Observed(not_leader.clone()),
-            ensures: vec![not_leader],
-            undo: Undo::NotNeeded { why: "clients do not depend on the meta leader".to_owned() },
-            timeout: META_GROUP_TIMEOUT,
-        }
-    }
-
-    /// Streams keep their number of replicas: the new one is complete before the old one is removed.
-    fn drain(&self, container: ContainerName) -> Step {
-        let empty = self.is_empty();
-        Step {
-            when: When::Always,
-            requires: vec![Check::SafeToRemove { pod: self.pod.name() }],
-            effect: Effect::Poll {
-                pod: ObjectRef::of(&self.pod.meta),
-                container,
-                description: format!("move the streams of {} to other servers", self.pod.meta.name),
-                operation: DRAIN.with(&[self.name]),
-            },
-            applied_when: AppliedWhen::Observed(empty.clone()),
-            ensures: vec![empty],
-            undo: Undo::NotNeeded { why: "the streams keep their number of replicas".to_owned() },
-            timeout: DRAIN_TIMEOUT,
-        }
-    }
-
-    fn remove_peer(&self, exec_target: &(ObjectRef, ContainerName)) -> Step {
-        let removed = self.check("removed", "the meta group no longer lists");
-        let description = format!("remove {} from the JetStream meta group (peer-remove)", self.pod.meta.name);
-        Step {
-            when: When::Always,
-            requires: Vec::new(),
-            effect: Self::request(exec_target, description, REMOVE_PEER.with(&[self.name, &self.member.id])),
-            applied_when: AppliedWhen::Observed(removed.clone()),
-            ensures: vec![removed],
-            undo: Undo::Impossible {
-                why: "the meta group accepts a server with this name again only after 5 minutes; before NATS 2.10.28, \
-                      only after the other servers have restarted"
-                    .to_owned(),
-            },
-            timeout: META_GROUP_TIMEOUT,
-        }
-    }
+fn is_empty(admin: &ClusterAdmin<'_>) -> Check {
+    check(admin, ServerState::Empty, "no streams are on")
 }
 
-/// Evaluates the checks of a removal. Missing information counts as "not yet".
-pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    let group = voting_group(&probed_pods);
-    let name = check.param("pod");
-    match check.code.as_str() {
-        "empty" => match probed_pods.iter().find(|probed| probed.pod.meta.name == name).map(|own| &own.answer) {
-            Some(Ok(Answer { streams: Ok(streams), .. })) => {
-                none_remaining(streams.len(), "stream", &format!("still on {name}"))
+fn step_down(admin: &ClusterAdmin<'_>) -> Step {
+    let not_leader = check(admin, ServerState::NotLeader, "the meta leader is not");
+    let description = format!("move the JetStream meta leader from {} to another server (step-down)", admin.name);
+    let effect = admin.via.poll(description, STEP_DOWN.with(&[]));
+    let undo = Undo::NotNeeded { why: "clients do not depend on the meta leader".to_owned() };
+    Step { when: When::UnlessApplied, ..Step::observed(effect, not_leader, undo, META_GROUP_TIMEOUT) }
+}
+
+/// Streams keep their number of replicas: the new one is complete before the old one is removed.
+fn drain(admin: &ClusterAdmin<'_>, own: &MemberServer, server: &str) -> Step {
+    let effect = own.poll(format!("move the streams of {} to other servers", admin.name), DRAIN.with(&[server]));
+    let undo = Undo::NotNeeded { why: "the streams keep their number of replicas".to_owned() };
+    Step::observed(effect, is_empty(admin), undo, DRAIN_TIMEOUT)
+}
+
+fn remove_peer(admin: &ClusterAdmin<'_>, server: &str) -> Step {
+    let removed = check(admin, ServerState::Removed, "the meta group no longer lists");
+    let description = format!("remove {} from the JetStream meta group (peer-remove)", admin.name);
+    let effect = admin.via.poll(description, REMOVE_PEER.with(&[server, &admin.id]));
+    let why = "the meta group accepts a server with this name again only after 5 minutes; before NATS 2.10.28, \
+               only after the other servers have restarted";
+    Step::observed(effect, removed, Undo::Impossible { why: why.to_owned() }, META_GROUP_TIMEOUT)
+}
+
+/// The checks of a removal.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(super) enum ServerState {
+    Empty,
+    NotLeader,
+    Removed,
+}
+
+impl Condition for WithId<ServerState> {
+    fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        let probed_pods = read_pods(answers.pods, answers.outputs);
+        let group = voting_group(&probed_pods);
+        match (&self.condition, group.members.value()) {
+            (ServerState::Empty, _) => match probed_pods.named(pod).map(|own| &own.server) {
+                Some(Ok(Answer { streams: Ok(streams), .. })) => {
+                    none_remaining(streams.len(), "stream", &format!("still on {pod}"))
+                }
+                Some(Ok(Answer { streams: Err(why), .. }) | Err(why)) => Verdict::unknown(why.clone()),
+                None => Verdict::unknown(format!("pod {pod} not found")),
+            },
+            (_, None) => Verdict::unknown("no response from the meta leader"),
+            (ServerState::NotLeader, Some(_)) => {
+                holds_if(!group.is_leader(pod), || format!("{pod} is still the meta leader"))
             }
-            Some(Ok(Answer { streams: Err(why), .. }) | Err(why)) => Verdict::unknown(why.clone()),
-            None => Verdict::unknown(format!("pod {name} not found")),
-        },
-        "not-leader" | "removed" => match group.members.value() {
-            None => Verdict::unknown("no response from the meta leader"),
-            Some(_) if check.code == "not-leader" && group.is_leader(name) => {
-                Verdict::not_yet(format!("{name} is still the meta leader"))
+            (ServerState::Removed, Some(members)) => {
+                holds_if(members.iter().all(|member| member.id != self.id), || {
+                    format!("the meta group still lists {pod}")
+                })
             }
-            Some(_) if check.code == "not-leader" => Verdict::Holds,
-            Some(members) if members.iter().any(|member| member.id == check.param("id")) => {
-                Verdict::not_yet(format!("the meta group still lists {name}"))
-            }
-            Some(_) => Verdict::Holds,
-        },
-        other => Verdict::broken(format!("NATS has no check named {other}")),
+        }
     }
 }

@@ -63,7 +63,7 @@ fn plan_removal(name: &str, outputs: &[ProbeOutput]) -> crate::engine::Removal {
 
 fn command(step: &Step) -> (&str, String) {
     let Effect::Poll { pod, operation, .. } = &step.effect else { panic!("{}", step.effect) };
-    let argv = crate::engine::argv(operation).unwrap();
+    let argv = crate::engines::argv(operation).unwrap();
     (pod.name.as_str(), argv[4..].join(" "))
 }
 
@@ -131,6 +131,7 @@ fn a_server_whose_list_of_accounts_is_cut_off_is_not_empty() {
     let recording = recorded("nats/2.10.27/four-nats-3.txt");
     let server = recording.split_once("# streams\n").unwrap().0;
     let outputs = [probe_stdout("nats-3", "nats", &format!("{server}# streams\n{streams}\n# end\n"))];
-    let verdict = judge(&ENGINE, &ALL.map(pod), &outputs, &EngineCheck::new("empty", &[("pod", "nats-3")], ""));
+    let verdict =
+        judge(&ENGINE, &ALL.map(pod), &outputs, &EngineCheck::new("empty", &[("pod", "nats-3"), ("id", "nats-3")], ""));
     assert_eq!(verdict, Verdict::unknown("the server lists only 0 of 1 streams"));
 }

@@ -1,12 +1,14 @@
 //! Combines the output of all servers.
 
-use super::server::{Answer, Group, Replica};
-use super::streams;
-use crate::engine::answer::{common_value, one_line};
+use super::server::{Answer, Group, Replica, Stream};
+use crate::engine::answer::one_line;
+use crate::engine::probed;
 use crate::engine::unserved::data_without_writes;
 use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember};
-use crate::model::{Known, Member, Pod, ProbeOutput, Role, Sessions, Topology, Workload};
-use crate::phrase::count;
+use crate::model::{
+    Known, Member, Needs, Objection, Part, PartCopy, Pod, ProbeOutput, Role, Rule, Sessions, Topology, Workload,
+};
+use crate::phrase::{count, few};
 
 /// NATS' terms for the roles.
 const ROLE_NAMES: RoleNames = RoleNames {
@@ -21,21 +23,17 @@ const ROLE_NAMES: RoleNames = RoleNames {
 /// Followers contact their leader every second. A gap this long cannot be explained by load.
 const OFFLINE_AFTER_NANOS: u64 = 10_000_000_000;
 
-/// A pod and the output of its server.
-pub(super) struct ProbedPod<'a> {
-    pub(super) pod: &'a Pod,
-    /// The output, or why it is unknown.
-    pub(super) answer: Result<Answer, String>,
+/// A pod and the state of its server.
+pub(super) type ProbedPod<'a> = probed::ProbedPod<'a, Answer>;
+pub(super) type ProbedPods<'a> = probed::ProbedPods<'a, Answer>;
+
+pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> ProbedPods<'a> {
+    probed::parse(pods, outputs, Answer::read)
 }
 
-impl<'a> ProbedPod<'a> {
-    /// Parses the output of all pods.
-    pub(super) fn all(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> Vec<Self> {
-        pods.iter().map(|pod| Self { pod, answer: Answer::read(outputs, pod) }).collect()
-    }
-
+impl ProbedPod<'_> {
     fn role(&self) -> Result<RaftRole, String> {
-        self.answer.as_ref().map_err(Clone::clone).map(|answer| match answer.group().map(Group::leader) {
+        self.answer().map(|answer| match answer.group().map(Group::leader) {
             Some(None) => RaftRole::NoLeader,
             Some(Some(leader)) if leader == answer.server.name => RaftRole::Leader,
             Some(Some(_)) | None => RaftRole::Follower,
@@ -44,16 +42,16 @@ impl<'a> ProbedPod<'a> {
 }
 
 /// Determines the members of the meta group, which only its leader lists.
-pub(super) fn voting_group<'a>(probed_pods: &[ProbedPod<'a>]) -> VotingGroup<'a> {
-    let answers = || probed_pods.iter().filter_map(|probed| probed.answer.as_ref().ok());
+pub(super) fn voting_group<'a>(probed_pods: &ProbedPods<'a>) -> VotingGroup<'a> {
+    let answers = || probed_pods.servers();
     let leader = probed_pods.iter().find(|probed| probed.role() == Ok(RaftRole::Leader));
-    let members = match leader.and_then(|leader| leader.answer.as_ref().ok()) {
+    let members = match leader.and_then(|leader| leader.server.as_ref().ok()) {
         Some(answer) => {
             Known::Value(answer.group().map(|group| voting_members(&answer.server.name, group)).unwrap_or_default())
         }
         None if answers().any(|answer| answer.group().is_some()) => Known::unknown("no response from the meta leader"),
         None if answers().next().is_some() => Known::Value(Vec::new()),
-        None => Known::unknown(first_probe_error(probed_pods).unwrap_or("no pods")),
+        None => Known::unknown(probed_pods.first_error().unwrap_or("no pods")),
     };
     let id = |name: &str| {
         let member = members.value().and_then(|members| members.iter().find(|member| member.name == name));
@@ -61,14 +59,10 @@ pub(super) fn voting_group<'a>(probed_pods: &[ProbedPod<'a>]) -> VotingGroup<'a>
     };
     let report = |probed: &ProbedPod<'a>| MemberReport {
         pod: probed.pod,
-        id: probed.answer.as_ref().ok().map(|answer| id(&one_line(&answer.server.name))),
+        id: probed.server().map(|answer| id(&one_line(&answer.server.name))),
         role: probed.role(),
     };
     VotingGroup { reports: probed_pods.iter().map(report).collect(), role_names: &ROLE_NAMES, members }
-}
-
-fn first_probe_error<'s>(probed_pods: &'s [ProbedPod<'_>]) -> Option<&'s str> {
-    probed_pods.iter().find_map(|probed| probed.answer.as_ref().err()).map(String::as_str)
 }
 
 fn voting_members(leader: &str, group: &Group) -> Vec<VotingMember> {
@@ -89,20 +83,16 @@ fn voting_members(leader: &str, group: &Group) -> Vec<VotingMember> {
 }
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let probed_pods = ProbedPod::all(pods, outputs);
-    let versions = probed_pods.iter().filter_map(|probed| Some(probed.answer.as_ref().ok()?.server.version.as_str()));
+    let probed_pods = read_pods(pods, outputs);
     let mut topology =
-        voting_group(&probed_pods).topology(workload, common_value(versions, first_probe_error(&probed_pods)));
+        voting_group(&probed_pods).topology(workload, probed_pods.version(|answer| &answer.server.version));
     for (member, probed) in topology.members.iter_mut().zip(&probed_pods) {
-        if let Ok(answer) = &probed.answer {
+        if let Ok(answer) = &probed.server {
             add_details(member, answer);
         }
     }
-    streams::add_streams(&mut topology, &probed_pods);
-    let streams = probed_pods
-        .iter()
-        .filter_map(|probed| probed.answer.as_ref().ok())
-        .flat_map(|answer| answer.streams.iter().flatten());
+    add_streams(&mut topology, &probed_pods);
+    let streams = probed_pods.servers().flat_map(|answer| answer.streams.iter().flatten());
     topology.findings.extend(data_without_writes(workload, streams.map(|one| (one_line(&one.name), one.has_leader()))));
     topology
 }
@@ -116,4 +106,44 @@ fn add_details(member: &mut Member, answer: &Answer) {
     if answer.group().is_none() && member.role.value() == Some(&Role::Peer) {
         member.shown_as = None;
     }
+}
+
+/// Adds the streams of each server, and objects to stopping it unless all their replicas are current.
+fn add_streams(topology: &mut Topology, probed_pods: &ProbedPods<'_>) {
+    let all: Vec<&Answer> = probed_pods.servers().collect();
+    for (pod, answer) in probed_pods.iter().filter_map(|probed| Some((probed.pod, probed.server()?))) {
+        let mut object = |objection: Objection| topology.objections.push(objection.about(pod.name()));
+        if let Err(why) = &answer.streams {
+            object(Rule::LastCopy.unknown(format!("its streams are unknown ({why})")));
+        }
+        let (mut lagging, mut unknown) = (Vec::new(), Vec::new());
+        for stream in answer.streams.iter().flatten() {
+            let (name, replicas) = (one_line(&stream.name), stream.replica_count());
+            if replicas > 1 {
+                match count_current_replicas(stream, &all) {
+                    Some(current) if current < replicas => lagging.push(name.clone()),
+                    Some(_) => {}
+                    None => unknown.push(name.clone()),
+                }
+            }
+            let needs = if replicas > 1 { Needs::Quorum } else { Needs::Copy };
+            topology.parts.push(Part::data("stream", name, needs, PartCopy::counted(pod.name(), replicas, replicas)));
+        }
+        if !lagging.is_empty() {
+            object(Rule::CopyKept.transient(format!("not all replicas of {} are current", few(&lagging))));
+        }
+        if !unknown.is_empty() {
+            object(Rule::CopyKept.unknown(format!("no response from the leader of {}", few(&unknown))));
+        }
+    }
+}
+
+/// Number of replicas that are up to date. Only the leader of a stream knows it.
+fn count_current_replicas(stream: &Stream, all: &[&Answer]) -> Option<usize> {
+    let is_same = |one: &&Stream| (&one.account, &one.name) == (&stream.account, &stream.name);
+    all.iter().find_map(|answer| {
+        let of_leader = answer.streams.iter().flatten().find(|one| is_same(one))?.cluster.as_ref()?;
+        let current = of_leader.replicas.iter().filter(|replica| replica.current).count();
+        (of_leader.leader() == Some(&answer.server.name)).then_some(current + 1)
+    })
 }

@@ -16,10 +16,12 @@ mod tests;
 
 use std::collections::BTreeSet;
 
+use super::postgres::ProbedPods;
 use crate::engine::answer::one_line;
+use crate::engine::condition::judge;
 use crate::engine::fingerprint::Recognition;
 use crate::engine::{AdditionMethod, Engine, Evidence, FailoverManager, Promoter, RemovalMethod, Resync};
-use crate::engines::postgres::{self, ProbedPod, Server};
+use crate::engines::postgres::{self, ProbedPod};
 use crate::model::{
     Code, ContainerName, Finding, Known, Member, Pod, ProbeOutput, Role, Severity, SyncState, Topology, Workload,
 };
@@ -33,10 +35,10 @@ pub(super) const ENGINE: Engine = Engine {
     recognition: &Characteristics,
     probes: |_, _, container| vec![postgres::probe(container), rest::probe(container)],
     read,
-    removal: RemovalMethod::Steps(removal::removal, |check, answers| removal::judge(check, answers.topology)),
+    removal: RemovalMethod::Steps(removal::removal),
+    conditions: &[judge::<removal::RemovalCheck>, judge::<promotion::PromotionCheck>, judge::<postgres::RemovalCheck>],
     resync: Resync::Verified(|_, _| crate::engine::Rebuild::default()),
     promoter: Some(Promoter {
-        judge: |check, answers| promotion::judge(check, answers.topology),
         measure_data_loss: postgres::measure_data_loss,
         manager: FailoverManager { is_active: |_| true, overrules_operator: true, ..FailoverManager::NONE },
         ..Promoter::new(promotion::promotion, 5432)
@@ -64,10 +66,10 @@ impl Recognition for Characteristics {
 
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let api_states: Vec<_> = pods.iter().map(|pod| ApiState::read(outputs, pod)).collect();
-    let alias =
-        |api_state: &Result<ApiState, String>| api_state.as_ref().ok().and_then(ApiState::name).map(str::to_owned);
-    let probed = |(pod, api_state)| ProbedPod { pod, alias: alias(api_state), server: Server::read(outputs, pod) };
-    let probed_pods: Vec<_> = pods.iter().copied().zip(&api_states).map(probed).collect();
+    let mut probed_pods = postgres::read_pods(pods, outputs);
+    for (probed, api_state) in probed_pods.iter_mut().zip(&api_states) {
+        probed.details.alias = api_state.as_ref().ok().and_then(ApiState::name).map(str::to_owned);
+    }
     let mut topology = postgres::topology(&probed_pods);
     let primary_known = topology.primaries().count() == 1;
     let cluster = choose_member_list(&topology, &api_states);
@@ -141,7 +143,7 @@ fn keep_slots_of_primaries(topology: &mut Topology) {
 fn members_without_pod(
     topology: &Topology,
     cluster: Option<&ClusterView>,
-    probed_pods: &[ProbedPod<'_>],
+    probed_pods: &ProbedPods<'_>,
 ) -> Known<Vec<String>> {
     let Some(cluster) = cluster else { return Known::unknown("no member returned the list") };
     let listed = cluster.members.iter();
@@ -154,7 +156,7 @@ fn members_without_pod(
 /// Lists the findings that are specific to Patroni.
 fn findings(
     workload: &Workload,
-    probed_pods: &[ProbedPod<'_>],
+    probed_pods: &ProbedPods<'_>,
     api_states: &[Result<ApiState, String>],
     cluster: Option<&ClusterView>,
 ) -> Vec<Finding> {

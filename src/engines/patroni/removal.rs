@@ -1,9 +1,12 @@
 //! Removal of a member: after its pod is deleted, Patroni drops it from the cluster once its `ttl` expires.
 
+use serde::{Deserialize, Serialize};
+
+use crate::engine::condition::Condition;
+use crate::engine::removal::holds_if;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::engines::postgres;
 use crate::model::{Code, Known, Objection, Rule, Topology, Verdict};
-use crate::plan::{Check, EngineCheck};
 
 /// Plans the removal of a member. Patroni drops the member's slot itself.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -11,7 +14,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let member = topology.member(&request.name);
     let name = member.and_then(|member| member.name.as_deref()).unwrap_or(request.name.as_str());
     let description = format!("Patroni no longer lists {name}");
-    let unlisted = Check::Engine(EngineCheck::new("unlisted", &[("member", name)], description));
+    let unlisted = RemovalCheck::Unlisted { member: name.to_owned() }.of(request.name.as_str(), description);
     let mut objections = member.map(|member| postgres::objections(answers, member)).unwrap_or_default();
     objections.extend(check_not_paused(topology));
     let rejoined_when = member.and_then(postgres::streaming_check).into_iter().collect();
@@ -30,17 +33,22 @@ fn check_not_paused(topology: &Topology) -> Option<Objection> {
     })
 }
 
-/// Judges whether the cluster's list no longer has the member; an unreadable list does not count.
-pub(super) fn judge(check: &EngineCheck, topology: &Topology) -> Verdict {
-    let name = check.param("member");
-    if check.code != "unlisted" {
-        return postgres::judge(check, topology);
-    }
-    match &topology.members_without_pod {
-        Known::Unknown(why) => Verdict::unknown(format!("the member list of Patroni is unknown ({why})")),
-        Known::Value(names) if names.iter().any(|one| one == name) => {
-            Verdict::not_yet(format!("Patroni still lists {name}: it drops a member when its ttl expires"))
+/// The check of a removal.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(super) enum RemovalCheck {
+    /// The cluster's list no longer has this name.
+    Unlisted { member: String },
+}
+
+impl Condition for RemovalCheck {
+    fn judge(&self, _: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        let Self::Unlisted { member } = self;
+        match &answers.topology.members_without_pod {
+            Known::Unknown(why) => Verdict::unknown(format!("the member list of Patroni is unknown ({why})")),
+            Known::Value(names) => holds_if(!names.contains(member), || {
+                format!("Patroni still lists {member}: it drops a member when its ttl expires")
+            }),
         }
-        Known::Value(_) => Verdict::Holds,
     }
 }

@@ -95,6 +95,12 @@ pub(super) struct ScheduledSwitchover {
     pub(super) to: Option<String>,
 }
 
+impl ClusterView {
+    pub(super) fn member(&self, name: &str) -> Option<&ClusterMember> {
+        self.members.iter().find(|listed| listed.name == name)
+    }
+}
+
 impl ClusterMember {
     /// Whether it is the leader, including the leader of a standby cluster.
     pub(super) fn is_leader(&self) -> bool {

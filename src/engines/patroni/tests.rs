@@ -167,7 +167,7 @@ fn members_are_still_known_while_the_dcs_is_down() {
     assert_eq!((findings(&topology), without_pod(&topology)), (vec![], None));
     // A member that Patroni may still list is not removed.
     let description = "Patroni no longer lists pg-3".to_owned();
-    let forgotten = EngineCheck::new("unlisted", &[("member", "pg-3")], description);
+    let forgotten = EngineCheck::new("unlisted", &[("pod", "pg-3"), ("member", "pg-3")], description);
     let why = "the member list of Patroni is unknown (no member returned the list)";
     assert_eq!(judge(&ENGINE, &pods(), &outputs, &forgotten), Verdict::unknown(why));
 }

@@ -2,17 +2,18 @@
 
 use super::operations::{CLONE, CONNINFO};
 use super::promotion::{create_slots, replicate_from, streams_from};
-use super::server::Server;
+use super::topology::{ProbedPods, read_pods};
 use crate::engine::{
     Addition, AdditionRequest, MemberServer, OldVolume, ProbeAnswers, Rebuild, RebuildRequest, Rejoin,
 };
-use crate::model::{Objection, PodName, Role, Rule, Uid};
+use crate::model::{Objection, PodName, Role, Rule, Topology, Uid};
 use crate::plan::{AppliedWhen, Check, ObjectRef, Step, Undo, When};
 
 /// Plans the addition of a standby.
 pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
     let (name, topology) = (&request.name, answers.topology);
-    let Some((primary, address)) = primary_with_address(answers, request.servers) else {
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    let Some((primary, address)) = primary_with_address(topology, &probed_pods, request.servers) else {
         let why = "the primary or its host name is unknown";
         let objection = Rule::NoPrimary.unknown(why).limit("a standby must reach the primary");
         return Addition::new(OldVolume::Unknown(why.to_owned())).refuse(objection);
@@ -61,23 +62,23 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
 /// Plans a base backup onto the new volume, or returns why none is possible.
 fn clone(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Result<Rebuild, &'static str> {
     let (name, topology) = (request.name, answers.topology);
+    let probed_pods = read_pods(answers.pods, answers.outputs);
     let (primary, (host, port)) =
-        primary_with_address(answers, request.servers).ok_or("the address of the primary is unknown")?;
+        primary_with_address(topology, &probed_pods, request.servers).ok_or("the address of the primary is unknown")?;
     let standbys = request.servers.iter().filter_map(|member| {
-        let pod = answers.pods.iter().find(|pod| pod.meta.uid == member.pod.uid)?;
-        Some((member, Server::read(answers.outputs, pod).ok().filter(|server| server.in_recovery)?))
+        Some((member, probed_pods.answer_of(&member.pod.name).ok().filter(|server| server.in_recovery)?))
     });
     let (example, server) = standbys
         .max_by_key(|(member, server)| (server.wal_receiver.is_some(), member.name() == *name))
         .ok_or("no standby reports its primary_conninfo")?;
-    let directory = server.settings.data_directory.unwrap_or_default();
+    let directory = server.settings.data_directory.as_deref().unwrap_or_default();
     let [template] = &request.workload.claim_templates[..] else { return Err("a member has several PVCs") };
     let mut mounts = request.workload.template.containers.iter().flat_map(|container| &container.mounts);
     mounts
         .find(|(volume, path)| *volume == template.name && directory.starts_with(path))
         .ok_or("its data directory is unknown")?;
 
-    let uses_slot = server.settings.primary_slot_name.is_some_and(|slot| !slot.is_empty());
+    let uses_slot = server.settings.primary_slot_name.as_ref().is_some_and(|slot| !slot.is_empty());
     let current = topology.member(name).and_then(|member| member.slot.clone());
     let slot = current.or_else(|| uses_slot.then(|| slot_name(name))).unwrap_or_default();
     let found = topology.slots.iter().find(|one| one.pod == primary.name() && one.name == slot);
@@ -92,7 +93,7 @@ fn clone(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Result<Reb
     let created = create_slots(primary, &missing.into_iter().chain([temporary.clone()]).collect::<Vec<_>>());
     let clone = Rejoin {
         description: format!("clone {} onto the new volume in a helper pod (pg_basebackup)", primary.pod.name),
-        operation: CLONE.with(&[&directory, &host, &port, &slot]),
+        operation: CLONE.with(&[directory, &host, &port, &slot]),
         input: example.process(CONNINFO.with(&[&host, &port, name.as_str()])),
         port: port.parse().ok(),
         timeout: Rebuild::TIMEOUT,
@@ -110,13 +111,14 @@ fn slot_name(pod: &PodName) -> String {
 
 /// Returns the primary with its host and port.
 fn primary_with_address<'a>(
-    answers: &ProbeAnswers<'_>,
+    topology: &Topology,
+    probed_pods: &ProbedPods<'_>,
     servers: &'a [MemberServer],
 ) -> Option<(&'a MemberServer, (String, String))> {
-    let name = &answers.topology.primaries().next()?.pod;
+    let name = &topology.primaries().next()?.pod;
     let primary = servers.iter().find(|server| server.name() == *name)?;
-    let server = Server::read(answers.outputs, answers.pods.iter().find(|pod| pod.name() == *name)?).ok()?;
-    Some((primary, (primary.host.clone()?, server.settings.port?)))
+    let server = probed_pods.answer_of(name.as_str()).ok()?;
+    Some((primary, (primary.host.clone()?, server.settings.port.clone()?)))
 }
 
 /// Commands and variables with which a pod template clones the primary.

@@ -1,7 +1,7 @@
 //! Findings that are specific to PostgreSQL.
 
 use super::server::{Lsn, Server};
-use super::topology::ProbedPod;
+use super::topology::ProbedPods;
 use crate::engine::answer::one_line;
 use crate::model::{Code, Finding, Known, Member, Pod, PodName, Severity, Topology, Workload};
 use crate::phrase;
@@ -23,8 +23,8 @@ pub(super) fn server_findings(pod: &Pod, server: &Server) -> Vec<Finding> {
 }
 
 /// Standbys that cannot stream, because the primary lacks their slot: a removal drops it.
-pub(super) fn missing_slots(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
-    let servers = probed_pods.iter().filter_map(|probed| Some((&probed.pod.meta.name, probed.server.as_ref().ok()?)));
+pub(super) fn missing_slots(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
+    let servers = probed_pods.iter().filter_map(|probed| Some((&probed.pod.meta.name, probed.server()?)));
     let (standbys, primaries): (Vec<_>, Vec<_>) = servers.partition(|(_, server)| server.in_recovery);
     let [(primary, upstream)] = primaries[..] else { return Vec::new() };
     let finding = |(name, server): (&String, &Server)| {
@@ -82,7 +82,7 @@ pub(super) fn primary_behind(topology: &Topology) -> Option<Finding> {
 }
 
 /// A member that does not respond, but still sends WAL of a timeline that `primary` has left.
-pub(super) fn hidden_primary(primary: &Server, probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
+pub(super) fn hidden_primary(primary: &Server, probed_pods: &ProbedPods<'_>) -> Option<Finding> {
     probed_pods.iter().find_map(|standby| {
         let server = standby.server.as_ref().ok()?;
         let host = server.streaming_from().filter(|_| server.system_identifier == primary.system_identifier)?;

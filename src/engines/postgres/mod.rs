@@ -6,7 +6,6 @@
 mod addition;
 mod findings;
 mod operations;
-mod probe;
 mod promotion;
 mod recognise;
 mod removal;
@@ -17,18 +16,18 @@ mod topology;
 #[cfg(test)]
 mod tests;
 
+use crate::engine::condition::judge;
 use crate::engine::fingerprint::Recognition;
 use crate::engine::{
     AdditionMethod, Engine, Evidence, FixedSettings, Joining, Operations, ProbeAnswers, Promoter, RemovalMethod,
     Restart, Resync,
 };
 use crate::model::{ContainerName, Pod, PodName, ProbeOutput, Topology, Workload};
-pub(super) use probe::{ID as PROBE_ID, probe};
-pub(super) use promotion::{Failover, check_unlogged_tables, describe_data_loss, measure_data_loss};
+pub(super) use promotion::{Failover, PromotionCheck, check_unlogged_tables, describe_data_loss, measure_data_loss};
 pub(super) use recognise::container;
-pub(super) use removal::{judge, objections, streaming_check};
-pub(super) use server::Server;
-pub(super) use topology::{ProbedPod, topology};
+pub(super) use removal::{RemovalCheck, objections, streaming_check};
+pub(super) use server::{ID as PROBE_ID, Server, probe};
+pub(super) use topology::{ProbedPod, ProbedPods, read_pods, topology};
 
 /// The entry in `ENGINES`.
 pub(super) const ENGINE: Engine = Engine {
@@ -38,10 +37,10 @@ pub(super) const ENGINE: Engine = Engine {
     recognition: &Characteristics,
     probes: |_, _, container| vec![probe(container)],
     read,
-    removal: RemovalMethod::Steps(removal::removal, |check, answers| judge(check, answers.topology)),
+    removal: RemovalMethod::Steps(removal::removal),
+    conditions: &[judge::<RemovalCheck>, judge::<PromotionCheck>],
     resync: Resync::Verified(addition::rebuild),
     promoter: Some(Promoter {
-        judge: promotion::judge,
         measure_data_loss,
         repair: promotion::repair,
         saved_as_primary,
@@ -77,8 +76,7 @@ impl Recognition for Characteristics {
 }
 
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let probed_pods: Vec<_> =
-        pods.iter().map(|pod| ProbedPod { pod, alias: None, server: Server::read(outputs, pod) }).collect();
+    let probed_pods = read_pods(pods, outputs);
     let mut topology = topology(&probed_pods);
     topology.findings.extend(findings::missing_slots(workload, &probed_pods));
     topology

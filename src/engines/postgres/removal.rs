@@ -1,11 +1,14 @@
 //! Removal of a standby: no other standby may stream from it, and its replication slots are dropped afterwards.
 
+use serde::{Deserialize, Serialize};
+
 use super::operations::{CREATE_SLOTS, DROP_SLOTS};
-use crate::engine::removal::check_no_followers;
+use crate::engine::condition::Condition;
+use crate::engine::removal::{check_no_followers, holds_if, observed_undo};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Known, Member, Objection, PodName, Role, Rule, Topology, Verdict};
 use crate::phrase::bytes;
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Step, Timeout, Undo, When};
+use crate::plan::{Check, Step, Timeout};
 
 /// Timeout until the slot of a removed standby is inactive: `wal_sender_timeout` is 60 s by default.
 const SLOT_TIMEOUT: Timeout = Timeout::seconds(90);
@@ -34,7 +37,7 @@ pub(in crate::engines) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalR
 pub(in crate::engines) fn streaming_check(member: &Member) -> Option<Check> {
     let is_receiving = member.receiving == Some(Known::Value(true));
     let pod = member.pod.as_str();
-    is_receiving.then(|| Check::Engine(EngineCheck::new("streams", &[("pod", pod)], format!("{pod} receives WAL"))))
+    is_receiving.then(|| RemovalCheck::Streams.of(pod, format!("{pod} receives WAL")))
 }
 
 /// Lists the slots that retain WAL for the member, each with the server that has it: the primary, and standbys that it
@@ -89,45 +92,55 @@ fn check_repmgr(request: &RemovalRequest<'_>) -> Option<Objection> {
 
 /// Drops the slot of a removed standby: otherwise it retains WAL until the disk is full.
 fn drop_slot(upstream: &PodName, name: &str, request: &RemovalRequest<'_>) -> Option<Step> {
-    let (pod, container) = request.exec_target(upstream)?;
-    let params = [("slot", name), ("pod", upstream.as_str())];
-    let inactive =
-        Check::Engine(EngineCheck::new("slot-inactive", &params, format!("slot {name} is inactive on {upstream}")));
-    let dropped =
-        Check::Engine(EngineCheck::new("slot-dropped", &params, format!("slot {name} is dropped on {upstream}")));
-    let exists = Check::Engine(EngineCheck::new("slot-exists", &params, format!("slot {name} exists on {upstream}")));
-    let command = |description: String, operation| Effect::Command {
-        pod: pod.clone(),
-        container: container.clone(),
-        description,
-        operation,
-    };
-    let drop = command(format!("drop replication slot {name} on {upstream}"), DROP_SLOTS.with(&[name]));
-    let create = command(format!("recreate replication slot {name} on {upstream}"), CREATE_SLOTS.with(&[name]));
+    let server = request.remaining_server(upstream)?;
+    let check =
+        |condition: RemovalCheck, state| condition.of(upstream.as_str(), format!("slot {name} {state} on {upstream}"));
+    let inactive = check(RemovalCheck::SlotInactive { slot: name.to_owned() }, "is inactive");
+    let dropped = check(RemovalCheck::SlotDropped { slot: name.to_owned() }, "is dropped");
+    let exists = check(RemovalCheck::SlotExists { slot: name.to_owned() }, "exists");
+    let drop = server.command(format!("drop replication slot {name} on {upstream}"), DROP_SLOTS.with(&[name]));
+    let create = server.command(format!("recreate replication slot {name} on {upstream}"), CREATE_SLOTS.with(&[name]));
     Some(Step {
-        when: When::Always,
         requires: vec![inactive],
-        effect: drop,
-        applied_when: AppliedWhen::Observed(dropped.clone()),
-        ensures: vec![dropped],
-        undo: Undo::by(create, AppliedWhen::Observed(exists.clone()), vec![exists]),
-        timeout: SLOT_TIMEOUT,
+        ..Step::observed(drop, dropped, observed_undo(create, exists), SLOT_TIMEOUT)
     })
 }
 
-/// Judges the checks of a removal.
-pub(in crate::engines) fn judge(check: &EngineCheck, topology: &Topology) -> Verdict {
-    match check.code.as_str() {
-        "streams" => judge_streaming(check.param("pod"), topology),
-        "slot-inactive" | "slot-dropped" | "slot-exists" => judge_slot(check, topology),
-        other => Verdict::broken(format!("PostgreSQL has no check named {other}")),
+/// The checks of a removal.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(in crate::engines) enum RemovalCheck {
+    Streams,
+    SlotInactive { slot: String },
+    SlotDropped { slot: String },
+    SlotExists { slot: String },
+}
+
+impl Condition for RemovalCheck {
+    fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        let topology = answers.topology;
+        let Some(member) = topology.member(&pod.into()) else {
+            return Verdict::unknown(format!("pod {pod} not found"));
+        };
+        let find = |name: &str| topology.slots.iter().find(|slot| slot.name == name && slot.pod == member.pod);
+        match (self, member.role.why()) {
+            (Self::Streams, _) => judge_streaming(member),
+            (_, Some(why)) => Verdict::unknown(format!("replication slots of {pod} are unknown ({why})")),
+            (Self::SlotInactive { slot }, None) => {
+                holds_if(find(slot).is_none_or(|one| !one.active), || format!("slot {slot} is still active on {pod}"))
+            }
+            (Self::SlotDropped { slot }, None) => {
+                holds_if(find(slot).is_none(), || format!("slot {slot} still exists on {pod}"))
+            }
+            (Self::SlotExists { slot }, None) => {
+                holds_if(find(slot).is_some(), || format!("slot {slot} does not exist on {pod}"))
+            }
+        }
     }
 }
 
-fn judge_streaming(pod: &str, topology: &Topology) -> Verdict {
-    let Some(member) = topology.members.iter().find(|member| member.pod.as_str() == pod) else {
-        return Verdict::unknown(format!("pod {pod} not found"));
-    };
+fn judge_streaming(member: &Member) -> Verdict {
+    let pod = &member.pod;
     match (&member.role, &member.receiving) {
         (Known::Value(Role::Primary), _) => Verdict::broken(format!("{pod} is now a primary")),
         (_, Some(Known::Value(true))) => Verdict::Holds,
@@ -136,24 +149,5 @@ fn judge_streaming(pod: &str, topology: &Topology) -> Verdict {
             Verdict::unknown(format!("it is unknown whether {pod} receives WAL ({why})"))
         }
         (Known::Value(_), None) => Verdict::unknown(format!("it is unknown whether {pod} receives WAL")),
-    }
-}
-
-fn judge_slot(check: &EngineCheck, topology: &Topology) -> Verdict {
-    let (name, pod) = (check.param("slot"), check.param("pod"));
-    let Some(upstream) = topology.members.iter().find(|member| member.pod.as_str() == pod) else {
-        return Verdict::unknown(format!("pod {pod} not found"));
-    };
-    if let Some(why) = upstream.role.why() {
-        return Verdict::unknown(format!("replication slots of {pod} are unknown ({why})"));
-    }
-    let slot = topology.slots.iter().find(|slot| slot.name == name && slot.pod == upstream.pod);
-    match (check.code.as_str(), slot) {
-        ("slot-inactive", Some(slot)) if slot.active => {
-            Verdict::not_yet(format!("slot {name} is still active on {pod}"))
-        }
-        ("slot-dropped", Some(_)) => Verdict::not_yet(format!("slot {name} still exists on {pod}")),
-        ("slot-exists", None) => Verdict::not_yet(format!("slot {name} does not exist on {pod}")),
-        _ => Verdict::Holds,
     }
 }

@@ -1,13 +1,27 @@
-//! The state of one server.
+//! The probe of a server, and the state that it reports.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::Deserialize;
 
-use super::probe;
 use crate::engine::answer;
-use crate::model::{Known, Pod, ProbeOutput, Sessions};
+use crate::engine::script::probe_argv;
+use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput, Sessions};
+
+/// Identifies the output of the query.
+pub(in crate::engines) const ID: &str = "postgres";
+
+/// Finds the server, user and password inside the container, and runs `psql`.
+const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("server.sh"), include_str!("probe.sh"));
+
+/// Returns one JSON document on one line.
+const STATEMENT: &str = include_str!("probe.sql");
+
+/// Builds the query: one process in the container, one connection, one request.
+pub(in crate::engines) fn probe(container: &ContainerName) -> Probe {
+    Probe { id: ID, container: container.clone(), argv: probe_argv(SCRIPT, &[STATEMENT]) }
+}
 
 /// The document that `probe.sql` returns. A missing field means that it could not be read, never zero.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -205,7 +219,7 @@ impl Server {
 
     /// Reads the output of one pod; incomplete output is an error.
     pub(in crate::engines) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
-        let text = answer::stdout_of(outputs, pod, probe::ID)?.trim();
+        let text = answer::stdout_of(outputs, pod, ID)?.trim();
         if text.is_empty() {
             return Err("empty output".to_owned());
         }

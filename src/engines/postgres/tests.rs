@@ -1,11 +1,11 @@
 use super::ENGINE;
-use crate::engines::tests::{pod, probe_result, probe_stdout, read, recorded, without_pod};
+use crate::engines::tests::{pod, probe_result, probe_stdout, read, recorded, removal_refusals, without_pod};
 use crate::model::{
     Answer, Code, Known, Lag, Member, Pod, PodName, ProbeOutput, Role, Sessions, SyncRule, SyncState, Topology,
 };
 
 fn answer(pod: &str, file: &str) -> ProbeOutput {
-    probe_stdout(pod, super::probe::ID, &recorded(&format!("postgres/15/{file}-{pod}.json")))
+    probe_stdout(pod, super::server::ID, &recorded(&format!("postgres/15/{file}-{pod}.json")))
 }
 
 /// Reads the recordings of one scenario, one for each pod.
@@ -139,7 +139,7 @@ fn diverged_members_do_not_receive_the_primarys_wal() {
 #[test]
 fn the_lag_of_a_replica_with_another_system_identifier_is_unknown() {
     let other = recorded("postgres/15/healthy-db-1.json").replace("7710407113430242395", "1");
-    let outputs = [answer("db-0", "healthy"), probe_stdout("db-1", super::probe::ID, &other)];
+    let outputs = [answer("db-0", "healthy"), probe_stdout("db-1", super::server::ID, &other)];
     let topology = read(&ENGINE, &pods(), &outputs);
     assert_eq!(topology.members[1].lag, Some(no_lag("system identifier differs from the primary's")));
 }
@@ -165,7 +165,7 @@ fn synchronous_standby_names_is_read_with_the_state_of_its_standbys() {
 fn a_replica_that_does_not_respond_still_counts_as_synchronous() {
     let unresponsive =
         Answer::Ended { exit_code: 127, stdout: String::new(), stderr: "sh: 1: psql: not found\n".into() };
-    let outputs = [answer("db-0", "sync-any"), probe_result("db-1", super::probe::ID, unresponsive)];
+    let outputs = [answer("db-0", "sync-any"), probe_result("db-1", super::server::ID, unresponsive)];
     let topology = read(&ENGINE, &pods(), &outputs);
     let why = "exit code 127: sh: 1: psql: not found";
     let unresponsive =
@@ -200,7 +200,7 @@ fn values_that_the_user_cannot_read_are_unknown_not_zero() {
 fn the_number_of_confirming_standbys_is_unknown_without_pg_monitor() {
     let hidden = recorded("postgres/15/restricted-db-0.json")
         .replace("\"synchronous_standby_names\": \"\"", "\"synchronous_standby_names\": \"*\"");
-    let topology = read(&ENGINE, &pods(), &[probe_stdout("db-0", super::probe::ID, &hidden)]);
+    let topology = read(&ENGINE, &pods(), &[probe_stdout("db-0", super::server::ID, &hidden)]);
     let confirming = topology.sync.map(|rule| rule.confirming);
     let why = "user app cannot read pg_stat_replication: it lacks role `pg_monitor`";
     assert_eq!(confirming, Some(Known::unknown(why)));
@@ -333,9 +333,23 @@ fn a_standby_with_wal_that_the_primary_has_not_sent_has_no_lag_of_zero() {
             *primary.pointer_mut(field).unwrap() = "0/50521A0".into();
         }
         let outputs = [("db-0", primary.to_string()), ("db-1", recorded("postgres/17/promote-db-1.json"))];
-        let outputs = outputs.map(|(pod, text)| probe_stdout(pod, super::probe::ID, &text));
+        let outputs = outputs.map(|(pod, text)| probe_stdout(pod, super::server::ID, &text));
         read(&ENGINE, &pods(), &outputs).members[1].lag.clone()
     };
     assert_eq!(lag_with(&["/current_lsn"]), Some(lag(0, 0)), "the standby was queried later");
     assert_eq!(lag_with(&["/current_lsn", "/standbys/0/sent_lsn"]), Some(no_lag("16B ahead of the primary")));
+}
+
+#[test]
+fn a_standby_that_is_down_is_not_removed_while_another_one_names_its_address() {
+    let mut pods = pods();
+    pods[2].ip = Some("10.0.0.72".to_owned());
+    let refusals = |host: &str| {
+        let mut standby: serde_json::Value = serde_json::from_str(&recorded("postgres/15/healthy-db-1.json")).unwrap();
+        standby["primary_host"] = host.into();
+        let outputs = [answer("db-0", "healthy"), probe_stdout("db-1", super::PROBE_ID, &standby.to_string())];
+        removal_refusals(&ENGINE, &pods, &outputs, "db-2")
+    };
+    assert_eq!(refusals("10.0.0.72"), ["cascade: db-2 has replicas: db-1"]);
+    assert_eq!(refusals("10.0.0.7"), [""; 0]);
 }

@@ -5,8 +5,10 @@ use std::collections::BTreeSet;
 use super::server::{Server, SlotRow, Standby};
 use super::{findings, sync};
 use crate::engine::answer::one_line;
+use crate::engine::probed;
 use crate::model::{
-    Authority, Known, Lag, Member, Objection, Pod, PodName, Role, Rule, Slot, SyncRule, SyncState, Topology,
+    Authority, Known, Lag, Member, Objection, Pod, PodName, ProbeOutput, Role, Rule, Slot, SyncRule, SyncState,
+    Topology,
 };
 
 /// Programs that read WAL from a server without being standbys.
@@ -16,19 +18,23 @@ const WAL_CLIENTS: &[&str] = &["pg_basebackup", "pg_receivewal", "barman_receive
 const DEFAULT_APPLICATION_NAME: &str = "walreceiver";
 
 /// A pod and the state of its server.
-pub(in crate::engines) struct ProbedPod<'a> {
-    pub(in crate::engines) pod: &'a Pod,
+pub(in crate::engines) type ProbedPod<'a> = probed::ProbedPod<'a, Server, Details>;
+pub(in crate::engines) type ProbedPods<'a> = probed::ProbedPods<'a, Server, Details>;
+
+pub(in crate::engines) struct Details {
     /// The member's name in the cluster manager, if there is one.
     pub(in crate::engines) alias: Option<String>,
-    /// The server's state, or why it is unknown.
-    pub(in crate::engines) server: Result<Server, String>,
+}
+
+pub(in crate::engines) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> ProbedPods<'a> {
+    probed::parse(pods, outputs, Server::read).with_details(|_| Details { alias: None })
 }
 
 impl ProbedPod<'_> {
     /// Whether this pod is the standby of that name; slots and some setups replace dashes with underscores.
     pub(in crate::engines) fn has_name(&self, name: &str) -> bool {
         let pod = self.pod.meta.name.as_str();
-        name == pod || name == pod.replace('-', "_") || self.alias.as_deref() == Some(name)
+        name == pod || name == pod.replace('-', "_") || self.details.alias.as_deref() == Some(name)
     }
 
     /// Whether the pod has that IP address.
@@ -47,7 +53,7 @@ impl ProbedPod<'_> {
 type Primary<'a> = Result<&'a Server, String>;
 
 /// Builds the topology.
-pub(in crate::engines) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
+pub(in crate::engines) fn topology(probed_pods: &ProbedPods<'_>) -> Topology {
     let primary = primary(probed_pods);
     let sync = primary.as_ref().ok().and_then(|server| sync::rule(server));
     let members = probed_pods.iter().map(|probed| {
@@ -69,15 +75,18 @@ pub(in crate::engines) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
         authority: Authority::Unknown,
         version: version(probed_pods, &primary),
         members: members.collect(),
-        slots: responding(probed_pods).flat_map(|(pod, server)| slots(pod, server, probed_pods)).collect(),
+        slots: probed_pods.responding().flat_map(|(probed, server)| slots(probed.pod, server, probed_pods)).collect(),
         members_without_pod: standbys_without_pod(probed_pods, &primary),
         listed_hosts: Vec::new(),
         cluster: upstream.as_ref().map(|host| format!("standby of {host}")),
         upstream,
         title: None,
         parts: Vec::from_iter(optional_sync),
-        objections: responding(probed_pods).filter_map(running_backup).collect(),
-        findings: responding(probed_pods).flat_map(|(pod, server)| findings::server_findings(pod, server)).collect(),
+        objections: probed_pods.responding().filter_map(running_backup).collect(),
+        findings: probed_pods
+            .responding()
+            .flat_map(|(probed, server)| findings::server_findings(probed.pod, server))
+            .collect(),
         sync,
     };
     topology.findings.extend(findings::primary_behind(&topology));
@@ -86,33 +95,26 @@ pub(in crate::engines) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
 }
 
 /// Stopping a server aborts its base backups.
-fn running_backup((pod, server): (&Pod, &Server)) -> Option<Objection> {
-    let why = || Known::Value("a base backup of it is running".to_owned());
-    server.is_backed_up().then(|| Rule::Backup.for_now(why()).about(pod.name()))
+fn running_backup((probed, server): (&ProbedPod<'_>, &Server)) -> Option<Objection> {
+    server.is_backed_up().then(|| Rule::Backup.transient("a base backup of it is running").about(probed.pod.name()))
 }
 
 /// Returns the server outside the database from which a standby streams, if no member is or might be a primary.
-fn upstream(probed_pods: &[ProbedPod<'_>]) -> Option<String> {
+fn upstream(probed_pods: &ProbedPods<'_>) -> Option<String> {
     probed_pods.iter().all(|probed| probed.server.as_ref().is_ok_and(|server| server.in_recovery)).then_some(())?;
     probed_pods.iter().find_map(|probed| {
-        let host = probed.server.as_ref().ok()?.streaming_from()?;
+        let host = probed.server()?.streaming_from()?;
         // The host may be a Service that leads to a member.
-        let is_source = |(pod, server): (&Pod, &Server)| {
-            pod.is_host(host) || find_replication_row(server, probed, probed_pods).is_some()
+        let is_source = |(source, server): (&ProbedPod<'_>, &Server)| {
+            source.is_host(host) || find_replication_row(server, probed, probed_pods).is_some()
         };
-        (!responding(probed_pods).any(is_source)).then(|| one_line(host))
+        (!probed_pods.responding().any(is_source)).then(|| one_line(host))
     })
 }
 
-/// Lists the pods whose servers responded.
-fn responding<'s>(probed_pods: &'s [ProbedPod<'_>]) -> impl Iterator<Item = (&'s Pod, &'s Server)> {
-    probed_pods.iter().filter_map(|probed| Some((probed.pod, probed.server.as_ref().ok()?)))
-}
-
 /// Finds the primary; an error if there is none or more than one.
-fn primary<'s>(probed_pods: &'s [ProbedPod<'_>]) -> Primary<'s> {
-    let found: Vec<_> =
-        responding(probed_pods).map(|(_, server)| server).filter(|server| !server.in_recovery).collect();
+fn primary<'s>(probed_pods: &'s ProbedPods<'_>) -> Primary<'s> {
+    let found: Vec<_> = probed_pods.servers().filter(|server| !server.in_recovery).collect();
     match found.as_slice() {
         [one] => Ok(*one),
         [] if probed_pods.iter().any(|probed| probed.server.is_err()) => Err("no primary responded".to_owned()),
@@ -122,17 +124,11 @@ fn primary<'s>(probed_pods: &'s [ProbedPod<'_>]) -> Primary<'s> {
 }
 
 /// Returns the primary's version; without a primary, the version that all members have.
-fn version(probed_pods: &[ProbedPod<'_>], primary: &Primary<'_>) -> Known<String> {
+fn version(probed_pods: &ProbedPods<'_>, primary: &Primary<'_>) -> Known<String> {
     if let Ok(server) = primary {
         return Known::Value(server.short_version().to_owned());
     }
-    let versions: BTreeSet<_> = responding(probed_pods).map(|(_, server)| server.short_version()).collect();
-    let reason = probed_pods.iter().find_map(|probed| probed.server.as_ref().err());
-    match versions.len() {
-        0 => Known::unknown(reason.map_or("no pods", String::as_str)),
-        1 => Known::or_unknown(versions.first().map(|version| (*version).to_owned()), "no pods"),
-        _ => Known::unknown(format!("members differ: {}", versions.into_iter().collect::<Vec<_>>().join(", "))),
-    }
+    probed_pods.version(Server::short_version)
 }
 
 /// Builds the member of a server that responded.
@@ -185,7 +181,7 @@ fn unresponsive_member(
 /// Finds the primary's slot for a member: the slot that its WAL receiver uses, else the slot of its name.
 fn slot_of(probed: &ProbedPod<'_>, primary: &Primary<'_>) -> Option<String> {
     let slots = &primary.as_ref().ok()?.slots;
-    let reported = probed.server.as_ref().ok().and_then(|server| server.wal_receiver.as_ref()?.slot_name.as_deref());
+    let reported = probed.server().and_then(|server| server.wal_receiver.as_ref()?.slot_name.as_deref());
     let reads = |slot: &&SlotRow| match reported.filter(|name| !name.is_empty()) {
         Some(name) => slot.slot_name == name,
         None => slot.slot_type == "physical" && probed.has_name(&slot.slot_name),
@@ -195,7 +191,7 @@ fn slot_of(probed: &ProbedPod<'_>, primary: &Primary<'_>) -> Option<String> {
 
 /// Returns the name in the cluster manager if it differs from the pod's.
 fn name(probed: &ProbedPod<'_>) -> Option<String> {
-    probed.alias.clone().filter(|alias| *alias != probed.pod.meta.name)
+    probed.details.alias.clone().filter(|alias| *alias != probed.pod.meta.name)
 }
 
 /// Whether a standby receives the primary's WAL.
@@ -287,7 +283,7 @@ fn sync_state(row: Option<&Standby>, rule: Option<&SyncRule>) -> Option<SyncStat
 fn find_replication_row<'s>(
     primary: &'s Server,
     probed: &ProbedPod<'_>,
-    probed_pods: &[ProbedPod<'_>],
+    probed_pods: &ProbedPods<'_>,
 ) -> Option<&'s Standby> {
     let serves = |row: &&Standby| {
         is_member(primary, row)
@@ -304,21 +300,18 @@ fn is_member(server: &Server, row: &Standby) -> bool {
 
 /// Finds the pod of a standby by name, then by address, then by `cluster_name`. More than one match counts as none: many
 /// clusters give all members the same name, and pods on the host network share addresses.
-fn find_standby_pod<'s, 'p>(row: &Standby, probed_pods: &'s [ProbedPod<'p>]) -> Option<&'s ProbedPod<'p>> {
-    let find_unique = |matches: &dyn Fn(&ProbedPod<'_>) -> bool| {
-        let mut found = probed_pods.iter().filter(|probed| matches(probed));
-        found.next().filter(|_| found.next().is_none())
-    };
+fn find_standby_pod<'s, 'p>(row: &Standby, probed_pods: &'s ProbedPods<'p>) -> Option<&'s ProbedPod<'p>> {
     let name = row.application_name.as_deref().unwrap_or_default();
     let address = row.client_addr.as_deref().unwrap_or_default();
-    find_unique(&|probed| probed.has_name(name))
-        .or_else(|| find_unique(&|probed| probed.has_address(address)))
-        .or_else(|| find_unique(&|probed| probed.has_cluster_name(name)))
+    probed_pods
+        .find_unique(|probed| probed.has_name(name))
+        .or_else(|| probed_pods.find_unique(|probed| probed.has_address(address)))
+        .or_else(|| probed_pods.find_unique(|probed| probed.has_cluster_name(name)))
 }
 
 /// Lists the standbys without a pod. Without a response of the primary, its standbys are unknown.
-fn standbys_without_pod(probed_pods: &[ProbedPod<'_>], primary: &Primary<'_>) -> Known<Vec<String>> {
-    let rows = responding(probed_pods).flat_map(|(_, server)| {
+fn standbys_without_pod(probed_pods: &ProbedPods<'_>, primary: &Primary<'_>) -> Known<Vec<String>> {
+    let rows = probed_pods.responding().flat_map(|(_, server)| {
         server.standbys.iter().filter(|row| is_member(server, row) && find_standby_pod(row, probed_pods).is_none())
     });
     let names: BTreeSet<String> = rows.map(display_name).collect();
@@ -340,7 +333,7 @@ fn display_name(row: &Standby) -> String {
 }
 
 /// Finds the member that a slot retains WAL for: the one that uses it, else the one of its name.
-fn slot_consumer(row: &SlotRow, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Option<PodName> {
+fn slot_consumer(row: &SlotRow, server: &Server, probed_pods: &ProbedPods<'_>) -> Option<PodName> {
     if row.slot_type != "physical" {
         return None;
     }
@@ -351,7 +344,7 @@ fn slot_consumer(row: &SlotRow, server: &Server, probed_pods: &[ProbedPod<'_>]) 
 }
 
 /// Lists the replication slots of a server.
-fn slots(pod: &Pod, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Vec<Slot> {
+fn slots(pod: &Pod, server: &Server, probed_pods: &ProbedPods<'_>) -> Vec<Slot> {
     let slot = |row: &SlotRow| Slot {
         pod: pod.name(),
         name: row.slot_name.clone(),

@@ -6,6 +6,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
 use crate::engine::answer::one_line;
+use crate::engine::probed;
 use crate::engine::script::probe_argv;
 use crate::engine::sections::Sections;
 use crate::engine::voting_group::is_majority;
@@ -157,27 +158,23 @@ impl Queue {
     }
 }
 
-/// A pod and the output of its node.
-pub(super) struct ProbedPod<'a> {
-    pub(super) pod: &'a Pod,
-    /// Name of the node, and the cluster as it reports it.
-    pub(super) cluster: Result<(String, ClusterView), String>,
+/// A pod with the name of its node, and the cluster as that reports it.
+pub(super) type ProbedPod<'a> = probed::ProbedPod<'a, (String, ClusterView), Details>;
+pub(super) type ProbedPods<'a> = probed::ProbedPods<'a, (String, ClusterView), Details>;
+
+pub(super) struct Details {
     pub(super) queues: Result<Vec<Queue>, String>,
     /// Whether the pod is ready, but its probe did not end: the node may serve clients.
     pub(super) is_unreachable: bool,
 }
 
-impl<'a> ProbedPod<'a> {
-    pub(super) fn all(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> Vec<Self> {
-        let probed = |pod: &&'a Pod| {
-            let has_failed = |output: &&ProbeOutput| {
-                output.pod == pod.name() && output.id == STATUS && matches!(output.answer, Answer::Failed(_))
-            };
-            let is_unreachable = pod.is_ready() && outputs.iter().any(has_failed);
-            Self { pod, cluster: status(outputs, pod), queues: queues(outputs, pod), is_unreachable }
+pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> ProbedPods<'a> {
+    probed::parse(pods, outputs, status).with_details(|pod| {
+        let has_failed = |output: &&ProbeOutput| {
+            output.pod == pod.name() && output.id == STATUS && matches!(output.answer, Answer::Failed(_))
         };
-        pods.iter().map(probed).collect()
-    }
+        Details { queues: queues(outputs, pod), is_unreachable: pod.is_ready() && outputs.iter().any(has_failed) }
+    })
 }
 
 fn status(outputs: &[&ProbeOutput], pod: &Pod) -> Result<(String, ClusterView), String> {

@@ -13,6 +13,7 @@ mod removal;
 mod tests;
 mod topology;
 
+use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::{AdditionMethod, Engine, FixedSettings, RemovalMethod, Restart, Resync};
 
@@ -32,7 +33,8 @@ pub(super) const ENGINE: Engine = Engine {
     recognition: &FINGERPRINT,
     probes: |_, _, container| answers::probes(container),
     read: topology::topology,
-    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    removal: RemovalMethod::Steps(removal::removal),
+    conditions: &[judge::<WithId<removal::NodeState>>],
     leader_transfer_hint: Some(
         "each queue has its own leader; `rabbitmq-queues rebalance all` distributes the leaders",
     ),

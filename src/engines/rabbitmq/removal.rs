@@ -3,17 +3,22 @@
 //! The replicas come first because maintenance mode stops them: a queue with two replicas would lose its quorum. The node is also
 //! reset, because a node that was only forgotten does not start with its old data; after the reset it can join again as a new node.
 
-use super::answers::{ClusterView, ProbedPod, Queue};
+use serde::{Deserialize, Serialize};
+
+use super::answers::{ClusterView, ProbedPod, Queue, read_pods};
 use super::topology::{has_several_clusters, is_removed, pod_of};
+use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Parameter::{NodeName, OneOf, Text};
 use crate::engine::operation::{Definition, operations};
-use crate::engine::removal::{current_objections, holds_if, none_remaining, other_cluster};
+use crate::engine::removal::{
+    ClusterAdmin, current_objections, holds_if, none_remaining, observed_undo, other_cluster,
+};
 use crate::engine::script::change_argv;
 use crate::engine::shortage::{SAFE_SIZE, quorum_at_risk};
 use crate::engine::{MemberServer, ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{ContainerName, Objection, Part, Rule, Verdict};
+use crate::model::{Objection, Part, Rule, Verdict};
 use crate::phrase::few;
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, Step, Timeout, Undo, When};
 
 /// Large queues take long to replicate.
 const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(60 * 60);
@@ -43,14 +48,14 @@ pub(super) fn drain(answers: &ProbeAnswers<'_>, server: &MemberServer) -> Option
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
+    let probed_pods = read_pods(answers.pods, answers.outputs);
     let refused = |why: &str| request.refuse_unknown(why, "the cluster state must be known");
     let Some(pod) = answers.pods.iter().find(|pod| pod.meta.name == request.name.0) else {
         return refused("pod not found");
     };
     if is_removed(&probed_pods, pod) {
         let is_running =
-            probed_pods.iter().any(|probed| probed.pod.meta.name == pod.meta.name && probed.cluster.is_ok());
+            probed_pods.iter().any(|probed| probed.pod.meta.name == pod.meta.name && probed.server.is_ok());
         if !is_running && has_several_clusters(&probed_pods) {
             return refused("it does not respond, and the other nodes are not in one cluster");
         }
@@ -62,14 +67,12 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     }
     let remaining = || probed_pods.iter().filter(|probed| request.remains(probed.pod));
     let reported =
-        remaining().find_map(|probed| Some((probed, probed.cluster.as_ref().ok()?, probed.queues.as_ref().ok()?)));
+        remaining().find_map(|probed| Some((probed, probed.server()?, probed.details.queues.as_ref().ok()?)));
     let Some((_, (_, cluster), queues)) = reported else {
         return refused("no remaining node reports the cluster status");
     };
-    let own = probed_pods
-        .iter()
-        .find(|probed| probed.pod.meta.name == pod.meta.name)
-        .and_then(|probed| probed.cluster.as_ref().ok());
+    let own =
+        probed_pods.iter().find(|probed| probed.pod.meta.name == pod.meta.name).and_then(|probed| probed.server());
     // A compromised member could report the name of another node, which would then be reset.
     let is_own = |node: &&String| {
         !answers.pods.iter().any(|other| other.meta.name != pod.meta.name && cluster.node_of(other) == Some(node))
@@ -88,11 +91,8 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         .chain(check_replicas(remaining_parts, remaining_nodes))
         .chain(quorum_at_risk(remaining_nodes, "node"))
         .collect();
-    let Some((pod_ref, container)) = request.any_remaining_pod() else {
-        return Removal { objections, ..Removal::default() };
-    };
-    let admin = ClusterAdmin { pod: pod_ref, container, node, name: request.name.as_str() };
-    let (shrink, after) = (admin.shrink(queues), vec![admin.forget()]);
+    let Some(admin) = request.admin(node) else { return Removal::refused(objections) };
+    let (shrink, after) = (request.when_safe(shrink(&admin, queues)), vec![forget(&admin)]);
     if !cluster.is_running(node) {
         let undo = Undo::Impossible { why: format!("{} is not running", request.name) };
         let stale_volume_reason =
@@ -107,9 +107,9 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     }
     Removal {
         objections,
-        before: vec![shrink, admin.drain(), admin.leave()],
-        still_empty: Some(admin.is_empty()),
-        rejoined_when: vec![admin.check_serving()],
+        before: vec![shrink, request.when_safe(disconnect_clients(&admin)), request.when_safe(leave(&admin))],
+        still_empty: Some(is_empty(&admin)),
+        rejoined_when: vec![is_serving(&admin)],
         after,
         drains_data: true,
         ..Removal::default()
@@ -157,100 +157,70 @@ fn check_replicas(queues: impl Iterator<Item = Part>, remaining_nodes: usize) ->
     found
 }
 
-/// Sends changes through a remaining node.
-struct ClusterAdmin<'a> {
-    pod: ObjectRef,
-    container: ContainerName,
-    node: &'a str,
-    name: &'a str,
+fn is_empty(admin: &ClusterAdmin<'_>) -> Check {
+    admin.check(NodeState::Empty, "has no queues")
 }
 
-impl ClusterAdmin<'_> {
-    fn check(&self, code: &str, description: &str) -> Check {
-        let params = [("pod", self.name), ("node", self.node)];
-        Check::Engine(EngineCheck::new(code, &params, format!("{} {description}", self.name)))
-    }
+fn is_serving(admin: &ClusterAdmin<'_>) -> Check {
+    admin.check(NodeState::Serving, "is in the cluster and its queue replicas are online")
+}
 
-    fn is_empty(&self) -> Check {
-        self.check("empty", "has no queues")
-    }
+fn is_unlisted(admin: &ClusterAdmin<'_>) -> Check {
+    admin.check(NodeState::Removed, "is no longer in the cluster")
+}
 
-    /// Check that the node is in the cluster and its queue replicas are online.
-    fn check_serving(&self) -> Check {
-        self.check("serving", "is in the cluster and its queue replicas are online")
-    }
+fn run(admin: &ClusterAdmin<'_>, definition: &Definition, more: &[&str], description: String) -> Effect {
+    admin.via.poll(description, admin.operation(definition, more))
+}
 
-    fn run(&self, definition: &Definition, more: &[&str], description: String) -> Effect {
-        let operation = definition.with(&[&[self.node], more].concat());
-        Effect::Poll { pod: self.pod.clone(), container: self.container.clone(), description, operation }
-    }
+/// Removes the node's queue replicas; the other replicas remain.
+fn shrink(admin: &ClusterAdmin<'_>, queues: &[Queue]) -> Step {
+    let own = |queue: &&Queue| queue.replicas().is_some_and(|replicas| replicas.members.contains(&admin.id));
+    let (streams, quorum): (Vec<&Queue>, Vec<&Queue>) = queues.iter().filter(own).partition(|queue| queue.is_stream());
+    let streams: Vec<&str> = streams.iter().flat_map(|queue| <[&str; 2]>::from(queue.vhost_and_name())).collect();
+    let description = format!("remove the queue replicas on {} (rabbitmq-queues shrink)", admin.name);
+    let reverse = format!("add the queue replicas on {} again (rabbitmq-queues grow)", admin.name);
+    let all = queues.iter().filter(|queue| queue.replicas().is_some() && !queue.is_stream()).count() == quorum.len();
+    let pattern = |names: Vec<&str>| if all { ".*".to_owned() } else { any_of(names) };
+    let [vhosts, names] = [
+        pattern(quorum.iter().map(|queue| queue.vhost_and_name().0).collect()),
+        pattern(quorum.iter().map(|queue| queue.vhost_and_name().1).collect()),
+    ];
+    let grow = [&[vhosts.as_str(), names.as_str()], streams.as_slice()].concat();
+    let undo = Undo::by(run(admin, &GROW, &grow, reverse), AppliedWhen::Idempotent, vec![is_serving(admin)]);
+    Step::observed(run(admin, &SHRINK, &streams, description), is_empty(admin), undo, REPLICATION_TIMEOUT)
+}
 
-    /// Removes the node's queue replicas; the other replicas remain.
-    fn shrink(&self, queues: &[Queue]) -> Step {
-        let own = |queue: &&Queue| {
-            queue.replicas().is_some_and(|replicas| replicas.members.iter().any(|one| one == self.node))
-        };
-        let (streams, quorum): (Vec<&Queue>, Vec<&Queue>) =
-            queues.iter().filter(own).partition(|queue| queue.is_stream());
-        let streams: Vec<&str> = streams.iter().flat_map(|queue| <[&str; 2]>::from(queue.vhost_and_name())).collect();
-        let shrink_description = format!("remove the queue replicas on {} (rabbitmq-queues shrink)", self.name);
-        let reverse = format!("add the queue replicas on {} again (rabbitmq-queues grow)", self.name);
-        let all =
-            queues.iter().filter(|queue| queue.replicas().is_some() && !queue.is_stream()).count() == quorum.len();
-        let pattern = |names: Vec<&str>| if all { ".*".to_owned() } else { any_of(names) };
-        let [vhosts, names] = [
-            pattern(quorum.iter().map(|queue| queue.vhost_and_name().0).collect()),
-            pattern(quorum.iter().map(|queue| queue.vhost_and_name().1).collect()),
-        ];
-        let grow = [&[vhosts.as_str(), names.as_str()], streams.as_slice()].concat();
-        let undo = Undo::by(self.run(&GROW, &grow, reverse), AppliedWhen::Idempotent, vec![self.check_serving()]);
-        let empty = self.is_empty();
-        let step = Step::observed(self.run(&SHRINK, &streams, shrink_description), empty, undo, REPLICATION_TIMEOUT);
-        Step { requires: vec![Check::SafeToRemove { pod: self.name.into() }], ..step }
-    }
+/// Puts the node into maintenance mode, so that clients reconnect to other nodes.
+fn disconnect_clients(admin: &ClusterAdmin<'_>) -> Step {
+    let name = admin.name;
+    let revive = run(admin, &NODE, &["revive"], format!("end maintenance mode on {name} (rabbitmq-upgrade revive)"));
+    let description =
+        format!("put {name} into maintenance mode: clients reconnect to other nodes (rabbitmq-upgrade drain)");
+    let drained = admin.check(NodeState::Drained, "is in maintenance mode");
+    Step::observed(
+        run(admin, &NODE, &["drain"], description),
+        drained,
+        observed_undo(revive, is_serving(admin)),
+        TIMEOUT,
+    )
+}
 
-    /// Puts the node into maintenance mode, so that clients reconnect to other nodes.
-    fn drain(&self) -> Step {
-        let reverse =
-            self.run(&NODE, &["revive"], format!("end maintenance mode on {} (rabbitmq-upgrade revive)", self.name));
-        let undo = Undo::by(reverse, AppliedWhen::Observed(self.check_serving()), vec![self.check_serving()]);
-        let description = format!(
-            "put {} into maintenance mode: clients reconnect to other nodes (rabbitmq-upgrade drain)",
-            self.name
-        );
-        let drained = self.check("drained", "is in maintenance mode");
-        let step = Step::observed(self.run(&NODE, &["drain"], description), drained, undo, TIMEOUT);
-        Step { requires: vec![Check::SafeToRemove { pod: self.name.into() }], ..step }
-    }
+/// Removes the node from the cluster and resets it, so that it can join again as a new node.
+fn leave(admin: &ClusterAdmin<'_>) -> Step {
+    let name = admin.name;
+    let join = run(admin, &NODE, &["join"], format!("start RabbitMQ on {name}, which rejoins the cluster (start_app)"));
+    let leave = run(admin, &NODE, &["leave"], format!("remove {name} from the cluster (forget_cluster_node, reset)"));
+    let step = Step::observed(leave, is_unlisted(admin), observed_undo(join, is_serving(admin)), TIMEOUT);
+    Step { requires: vec![Check::StillEmpty(Box::new(is_empty(admin)))], ..step }
+}
 
-    /// Removes the node from the cluster and resets it, so that it can join again as a new node.
-    fn leave(&self) -> Step {
-        let reverse = self.run(
-            &NODE,
-            &["join"],
-            format!("start RabbitMQ on {}, which rejoins the cluster (start_app)", self.name),
-        );
-        let undo = Undo::by(reverse, AppliedWhen::Observed(self.check_serving()), vec![self.check_serving()]);
-        let description = format!("remove {} from the cluster (forget_cluster_node, reset)", self.name);
-        let step = Step::observed(self.run(&NODE, &["leave"], description), self.is_removed_check(), undo, TIMEOUT);
-        let requires =
-            vec![Check::StillEmpty(Box::new(self.is_empty())), Check::SafeToRemove { pod: self.name.into() }];
-        Step { requires, ..step }
-    }
-
-    /// Removes the node again if its container restarted, and rejoined, before the pod was deleted.
-    fn forget(&self) -> Step {
-        let description = format!("make sure that the cluster does not list {} (forget_cluster_node)", self.name);
-        let undo = Undo::NotNeeded { why: "it can rejoin as a new node".to_owned() };
-        Step {
-            when: When::UnlessApplied,
-            ..Step::observed(self.run(&NODE, &["forget"], description), self.is_removed_check(), undo, TIMEOUT)
-        }
-    }
-
-    fn is_removed_check(&self) -> Check {
-        self.check("removed", "is no longer in the cluster")
-    }
+/// Removes the node again if its container restarted, and rejoined, before the pod was deleted.
+fn forget(admin: &ClusterAdmin<'_>) -> Step {
+    let description = format!("make sure that the cluster does not list {} (forget_cluster_node)", admin.name);
+    let effect = run(admin, &NODE, &["forget"], description);
+    let undo = Undo::NotNeeded { why: "it can rejoin as a new node".to_owned() };
+    Step { when: When::UnlessApplied, ..Step::observed(effect, is_unlisted(admin), undo, TIMEOUT) }
 }
 
 /// Creates a regular expression that matches exactly these names.
@@ -264,28 +234,37 @@ pub(super) fn any_of(mut names: Vec<&str>) -> String {
     format!("^({})$", names.into_iter().map(escape).collect::<Vec<_>>().join("|"))
 }
 
-/// Evaluates the checks of a removal by the output of the other nodes. Missing information counts as "not yet".
-pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    let (pod, node) = (check.param("pod"), check.param("node"));
-    let mut others = probed_pods.iter().filter(|probed| probed.pod.meta.name != pod);
-    let verdict = match check.code.as_str() {
-        "removed" => others.find_map(|probed| probed.cluster.as_ref().ok()).map(|(_, cluster)| {
-            holds_if(!cluster.nodes().any(|one| one == node), || format!("the cluster still lists {pod}"))
-        }),
-        "drained" => others.find_map(|probed| probed.cluster.as_ref().ok()).map(|(_, cluster)| {
-            holds_if(cluster.in_maintenance(node), || format!("{pod} is not in maintenance mode yet"))
-        }),
-        "empty" => others.find_map(|probed| probed.queues.as_ref().ok()).map(|queues| {
-            let own = |queue: &&Queue| queue.durable && queue.nodes().iter().any(|one| one == node);
-            none_remaining(queues.iter().filter(own).count(), "queue", &format!("still on {pod}"))
-        }),
-        "serving" => others
-            .find_map(|probed| Some((probed.cluster.as_ref().ok()?, probed.queues.as_ref().ok()?)))
-            .map(|((_, cluster), queues)| check_serving(pod, node, cluster, queues)),
-        other => return Verdict::broken(format!("RabbitMQ has no check named {other}")),
-    };
-    verdict.unwrap_or_else(|| Verdict::unknown("no other node reports the cluster status"))
+/// The checks of a removal. They are judged by the output of the other nodes; the ID is the name of the node.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(super) enum NodeState {
+    Removed,
+    Drained,
+    Empty,
+    Serving,
+}
+
+impl Condition for WithId<NodeState> {
+    fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        let probed_pods = read_pods(answers.pods, answers.outputs);
+        let (node, mut others) = (&self.id, probed_pods.except(pod));
+        let verdict = match self.condition {
+            NodeState::Removed => others.find_map(ProbedPod::server).map(|(_, cluster)| {
+                holds_if(!cluster.nodes().any(|one| one == node), || format!("the cluster still lists {pod}"))
+            }),
+            NodeState::Drained => others.find_map(ProbedPod::server).map(|(_, cluster)| {
+                holds_if(cluster.in_maintenance(node), || format!("{pod} is not in maintenance mode yet"))
+            }),
+            NodeState::Empty => others.find_map(|probed| probed.details.queues.as_ref().ok()).map(|queues| {
+                let own = |queue: &&Queue| queue.durable && queue.nodes().contains(node);
+                none_remaining(queues.iter().filter(own).count(), "queue", &format!("still on {pod}"))
+            }),
+            NodeState::Serving => others
+                .find_map(|probed| Some((probed.server()?, probed.details.queues.as_ref().ok()?)))
+                .map(|((_, cluster), queues)| check_serving(pod, node, cluster, queues)),
+        };
+        verdict.unwrap_or_else(|| Verdict::unknown("no other node reports the cluster status"))
+    }
 }
 
 fn check_serving(pod: &str, node: &str, cluster: &ClusterView, queues: &[Queue]) -> Verdict {

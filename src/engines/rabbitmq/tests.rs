@@ -32,7 +32,7 @@ fn healthy() -> Vec<ProbeOutput> {
 }
 
 fn check(code: &str, pod: &str) -> EngineCheck {
-    EngineCheck::new(code, &[("pod", pod), ("node", &format!("rabbit@{pod}.mq"))], "")
+    EngineCheck::new(code, &[("pod", pod), ("id", &format!("rabbit@{pod}.mq"))], "")
 }
 
 #[test]
@@ -95,9 +95,9 @@ fn a_node_with_the_only_replica_of_a_queue_is_not_removed() {
     assert_eq!(
         removal_refusals(&ENGINE, &pods(), &healthy(), "mq-2"),
         [
-            "lastCopy: far would be lost",
-            "quorum: log, mail and orders would have fewer than 3 replicas",
-            "quorum: 2 nodes would remain"
+            "copyKept: far would be lost",
+            "tolerance: log, mail and orders would have fewer than 3 replicas",
+            "tolerance: 2 nodes would remain"
         ]
     );
 }
@@ -107,7 +107,7 @@ fn queue_replicas_are_removed_before_maintenance_mode_stops_them() {
     let removal = removal(&ENGINE, &pods(), &healthy(), "mq-2", &["mq-0", "mq-1"]);
     let commands = removal.before.iter().chain(&removal.after).map(|step| {
         let Effect::Poll { pod, operation, .. } = &step.effect else { panic!("{}", step.effect) };
-        let argv = crate::engine::argv(operation).unwrap();
+        let argv = crate::engines::argv(operation).unwrap();
         (pod.name.as_str(), argv[4..].join(" "))
     });
     let commands: Vec<_> = commands.collect();
@@ -123,7 +123,7 @@ fn queue_replicas_are_removed_before_maintenance_mode_stops_them() {
     );
     let Undo::Reverse(reversal) = &removal.before[0].undo else { panic!("a reversible step") };
     let Effect::Poll { operation, .. } = &reversal.effect else { panic!("a command") };
-    let argv = crate::engine::argv(operation).unwrap();
+    let argv = crate::engines::argv(operation).unwrap();
     assert_eq!(argv[4..], ["grow", node, ".*", ".*", "/", "log"]);
     assert!(matches!(&removal.rejoined_when[..], [Check::Engine(check)] if check.code == "serving"));
     assert_eq!((removal.stale_volume_reason, removal.drains_data), (None, true));

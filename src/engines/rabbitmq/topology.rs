@@ -1,6 +1,6 @@
 //! Members, objections and findings from the output of all nodes.
 
-use super::answers::{ClusterView, ProbedPod, Queue};
+use super::answers::{ClusterView, ProbedPod, ProbedPods, Queue, read_pods};
 use crate::engine::addition::separate_cluster;
 use crate::engine::answer::one_line;
 use crate::engine::peers::{self, Peer};
@@ -11,33 +11,32 @@ use crate::model::{
 use crate::phrase::{count, few, kubectl};
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let probed_pods = ProbedPod::all(pods, outputs);
-    let mut topology = peers::topology(pods, |pod| {
-        let probed = probed_pods.iter().find(|probed| probed.pod.meta.name == pod.meta.name).ok_or("not queried")?;
-        match &probed.cluster {
-            Ok((own, cluster)) => Ok(peer(own, cluster, &probed.queues, &probed_pods)),
-            Err(_)
-                if !probed.is_unreachable && is_removed(&probed_pods, pod) && !has_several_clusters(&probed_pods) =>
-            {
-                Ok(removed_peer(pod))
-            }
-            Err(why) => Err(why.clone()),
+    let probed_pods = read_pods(pods, outputs);
+    let mut topology = peers::topology(&probed_pods, |probed| match &probed.server {
+        Ok((own, cluster)) => Ok(peer(own, cluster, &probed.details.queues, &probed_pods)),
+        Err(_)
+            if !probed.details.is_unreachable
+                && is_removed(&probed_pods, probed.pod)
+                && !has_several_clusters(&probed_pods) =>
+        {
+            Ok(removed_peer(probed.pod))
         }
+        Err(why) => Err(why.clone()),
     });
-    let reported = probed_pods.iter().find_map(|probed| probed.cluster.as_ref().ok());
+    let reported = probed_pods.iter().find_map(|probed| probed.server());
     topology.cluster = reported.map(|(_, cluster)| {
         let running = cluster.nodes().filter(|node| cluster.is_running(node)).count();
         format!("{running} of {} running", count(cluster.nodes().count(), "node"))
     });
     let answers =
-        probed_pods.iter().filter_map(|probed| Some((&probed.cluster.as_ref().ok()?.1, probed.queues.as_ref().ok()?)));
+        probed_pods.iter().filter_map(|probed| Some((&probed.server()?.1, probed.details.queues.as_ref().ok()?)));
     let queues = answers
         .flat_map(|(cluster, queues)| queues.iter().map(|queue| (queue.display_name(), queue.accepts_writes(cluster))));
     topology.findings.extend(data_without_writes(workload, queues));
     topology.findings.extend(network_partition(workload, &probed_pods));
     topology.findings.extend(reported.and_then(|(_, cluster)| alarm(workload, cluster)));
     // A node that was reset and does not find its peers starts a cluster of its own.
-    let is_alone = |probed: &&ProbedPod<'_>| probed.cluster.as_ref().is_ok_and(|(_, own)| own.nodes().count() == 1);
+    let is_alone = |probed: &&ProbedPod<'_>| probed.server.as_ref().is_ok_and(|(_, own)| own.nodes().count() == 1);
     if has_several_clusters(&probed_pods) {
         let alone = probed_pods.iter().filter(is_alone);
         topology
@@ -59,8 +58,8 @@ fn alarm(workload: &Workload, cluster: &ClusterView) -> Option<Finding> {
 }
 
 /// Reports a network partition with the nodes on its smallest side.
-fn network_partition(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
-    let views = probed_pods.iter().filter_map(|probed| Some(&probed.cluster.as_ref().ok()?.1));
+fn network_partition(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Option<Finding> {
+    let views = probed_pods.iter().filter_map(|probed| Some(&probed.server()?.1));
     let running = |cluster: &ClusterView| {
         let name = |node: &String| pod_of(probed_pods, cluster, node).map_or_else(|| one_line(node), |pod| pod.0);
         cluster.nodes().filter(|node| cluster.is_running(node)).map(name).collect()
@@ -84,7 +83,7 @@ fn network_partition(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Opti
     ))
 }
 
-fn peer(own: &str, cluster: &ClusterView, queues: &Result<Vec<Queue>, String>, probed_pods: &[ProbedPod<'_>]) -> Peer {
+fn peer(own: &str, cluster: &ClusterView, queues: &Result<Vec<Queue>, String>, probed_pods: &ProbedPods<'_>) -> Peer {
     let in_maintenance = cluster.in_maintenance(own);
     // Khepri and `pause_minority` need a majority of the nodes.
     let vote = |node: &String| PartCopy::new(pod_of(probed_pods, cluster, node), cluster.is_running(node));
@@ -105,8 +104,8 @@ fn peer(own: &str, cluster: &ClusterView, queues: &Result<Vec<Queue>, String>, p
 }
 
 /// Finds the pod of a node: by the name that it reports, or by the name of the pod if it does not respond.
-pub(super) fn pod_of(probed_pods: &[ProbedPod<'_>], cluster: &ClusterView, node: &str) -> Option<PodName> {
-    let runs_node = |probed: &&ProbedPod<'_>| match &probed.cluster {
+pub(super) fn pod_of(probed_pods: &ProbedPods<'_>, cluster: &ClusterView, node: &str) -> Option<PodName> {
+    let runs_node = |probed: &&ProbedPod<'_>| match &probed.server {
         Ok((own, _)) => own == node,
         Err(_) => cluster.node_of(probed.pod).is_some_and(|named| named == node),
     };
@@ -114,15 +113,15 @@ pub(super) fn pod_of(probed_pods: &[ProbedPod<'_>], cluster: &ClusterView, node:
 }
 
 /// Whether the nodes that responded form several clusters. A node that none of them lists may then be a cluster of its own.
-pub(super) fn has_several_clusters(probed_pods: &[ProbedPod<'_>]) -> bool {
-    let reports = || probed_pods.iter().filter_map(|probed| probed.cluster.as_ref().ok());
+pub(super) fn has_several_clusters(probed_pods: &ProbedPods<'_>) -> bool {
+    let reports = || probed_pods.servers();
     reports().any(|(own, _)| reports().any(|(_, cluster)| !cluster.nodes().any(|node| node == own)))
 }
 
 /// Whether the cluster does not list the node of a pod. Always `false` when the nodes are not named after their pods.
-pub(super) fn is_removed(probed_pods: &[ProbedPod<'_>], pod: &Pod) -> bool {
+pub(super) fn is_removed(probed_pods: &ProbedPods<'_>, pod: &Pod) -> bool {
     let others = probed_pods.iter().filter(|probed| probed.pod.meta.name != pod.meta.name);
-    let mut reports = others.filter_map(|probed| probed.cluster.as_ref().ok()).peekable();
+    let mut reports = others.filter_map(|probed| probed.server()).peekable();
     let belongs_to_other_pod = |cluster: &ClusterView, node: &String| {
         probed_pods
             .iter()
@@ -148,7 +147,7 @@ fn objections(own: &str, cluster: &ClusterView, queues_error: Option<&String>) -
         found.push(Rule::Health.transient(format!("{} in maintenance mode", one_line(&few(&in_maintenance)))));
     }
     if !cluster.partitions.is_empty() {
-        found.push(Rule::Health.transient("the cluster has a network partition".to_owned()));
+        found.push(Rule::Health.transient("the cluster has a network partition"));
     }
     if !cluster.alarms.is_empty() {
         found.push(Rule::Health.transient(format!("{} in effect", count(cluster.alarms.len(), "alarm"))));

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::nodes::{ListedNode, Nodes, SLOTS};
 use super::server::State;
-use super::topology::{ProbedPod, base_member};
+use super::topology::{ProbedPod, ProbedPods, base_member};
 use super::{findings, objections};
 use crate::model::{Known, Member, Needs, Part, PartCopy, Role, Topology, Workload};
 use crate::phrase::{count, few};
@@ -21,7 +21,7 @@ pub(super) struct ClusterNode<'s> {
 
 /// The combined view of all nodes in the cluster.
 pub(super) struct ClusterView<'s> {
-    probed_pods: &'s [ProbedPod<'s>],
+    probed_pods: &'s ProbedPods<'s>,
     /// The nodes by node ID.
     pub(super) nodes: BTreeMap<&'s str, ClusterNode<'s>>,
 }
@@ -45,7 +45,7 @@ impl ProbedPod<'_> {
 
 impl<'s> ClusterView<'s> {
     /// Combines the answers of all nodes. A node outside the cluster is skipped.
-    pub(super) fn of(probed_pods: &'s [ProbedPod<'s>]) -> Self {
+    pub(super) fn of(probed_pods: &'s ProbedPods<'s>) -> Self {
         let mut entries: BTreeMap<&str, ClusterNode<'_>> = BTreeMap::new();
         let views = || probed_pods.iter().filter_map(|probed| Some((probed, probed.nodes()?)));
         for (probed, nodes) in views().filter(|(_, nodes)| !nodes.is_alone()) {
@@ -123,7 +123,7 @@ impl<'s> ClusterView<'s> {
 }
 
 /// Builds the topology from the nodes' answers.
-pub(super) fn topology(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Topology {
+pub(super) fn topology(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Topology {
     let view = ClusterView::of(probed_pods);
     let members: Vec<Member> = probed_pods.iter().map(|probed| member(probed, probed_pods, &view)).collect();
     Topology {
@@ -153,7 +153,7 @@ fn shards(view: &ClusterView<'_>, members: &[Member]) -> Vec<Part> {
     masters.into_iter().map(shard).collect()
 }
 
-fn member(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>], view: &ClusterView<'_>) -> Member {
+fn member(probed: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>, view: &ClusterView<'_>) -> Member {
     let entry = view.node_of(probed);
     let server = match &probed.server {
         Ok(server) => server,

@@ -1,14 +1,17 @@
 //! Removal of a node from a Redis Cluster: it must serve no slots; then all other nodes forget it, and it forgets them.
 
+use serde::{Deserialize, Serialize};
+
 use super::cluster::{ClusterView, slots};
 use super::nodes::{ListedNode, Nodes};
-use super::topology::ProbedPod;
-use crate::engine::removal::{current_objections, other_cluster};
+use super::topology::{ProbedPod, ProbedPods, read_pods};
+use crate::engine::condition::{Condition, WithId};
+use crate::engine::removal::{current_objections, observed_undo, other_cluster};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::engines::redis::operations;
 use crate::model::{Known, Objection, ObjectionKind, Rule, Verdict};
 use crate::phrase::{count, few};
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo, When};
+use crate::plan::{Check, Step, Timeout};
 
 /// The other nodes forget it one after another. A forgotten node is banned for a minute before it can be added again.
 const REMOVAL_TIMEOUT: Timeout = Timeout::seconds(180);
@@ -20,18 +23,18 @@ const MIN_MASTERS: usize = 3;
 pub(super) fn removal(
     answers: &ProbeAnswers<'_>,
     request: &RemovalRequest<'_>,
-    probed_pods: &[ProbedPod<'_>],
+    probed_pods: &ProbedPods<'_>,
 ) -> Removal {
     let view = ClusterView::of(probed_pods);
-    let probed = probed_pods.iter().find(|probed| probed.name() == request.name.0);
+    let probed = probed_pods.named(request.name.as_str());
     let nodes = probed.and_then(|probed| Some((probed, probed.nodes()?)));
     let Some((probed, nodes)) = nodes else {
         let why = "the node's view of the cluster is unknown";
         let unknown = Rule::NotRead.unknown(why).limit("the state of the cluster must be known");
-        return Removal { objections: vec![unknown], ..Removal::default() };
+        return Removal::refused(vec![unknown]);
     };
     if nodes.is_alone() && nodes.myself.slots > 0 {
-        return Removal { objections: vec![other_cluster(&request.name)], ..Removal::default() };
+        return Removal::refused(vec![other_cluster(&request.name)]);
     }
     if nodes.is_alone() {
         return Removal { removed_when: vec![removed_check(probed, &nodes.myself)], ..Removal::default() };
@@ -95,50 +98,49 @@ fn check_min_masters(myself: &ListedNode, view: &ClusterView<'_>) -> Option<Obje
 /// Builds the step that removes the node. The node keeps its node ID but no data, neither in memory nor on its volume, so it can
 /// be added again.
 fn removal_step(request: &RemovalRequest<'_>, probed: &ProbedPod<'_>, myself: &ListedNode) -> Option<Step> {
-    let (pod, container) = request.any_remaining_pod()?;
+    let (admin, own) = (request.admin(&myself.id)?, request.own_server(probed.pod)?);
     let name = probed.name();
     let master = myself.master.as_deref().unwrap_or_default();
     let host = format!("{name}.{}", request.workload.service);
-    let joined = Check::Engine(EngineCheck::new(
-        "joined",
-        &[("pod", name), ("id", &myself.id), ("master", master)],
-        format!("{name} is in the cluster again"),
-    ));
-    let rejoin = Effect::Command {
-        description: format!("add {name} to the cluster again through {} (CLUSTER MEET, REPLICATE)", pod.name),
-        pod,
-        container,
-        operation: operations::REJOIN.with(&[&host, &myself.id, master]),
-    };
-    let left = removed_check(probed, myself);
-    Some(Step {
-        when: When::Always,
-        requires: vec![Check::SafeToRemove { pod: probed.pod.name() }],
-        effect: Effect::Command {
-            pod: ObjectRef::of(&probed.pod.meta),
-            container: request.container.clone()?,
-            description: format!(
-                "remove {name} from the cluster and delete its data (CLUSTER FORGET, RESET, FLUSHALL)"
-            ),
-            operation: operations::REMOVE_NODE.with(&[&myself.id]),
-        },
-        applied_when: AppliedWhen::Observed(left.clone()),
-        ensures: vec![left],
-        undo: Undo::by(rejoin, AppliedWhen::Observed(joined.clone()), vec![joined]),
-        timeout: REMOVAL_TIMEOUT,
-    })
+    let joined = admin.check(NodeState::Joined { master: master.to_owned() }, "is in the cluster again");
+    let description =
+        format!("add {name} to the cluster again through {} (CLUSTER MEET, REPLICATE)", admin.via.pod.name);
+    let rejoin = admin.via.command(description, operations::REJOIN.with(&[&host, &myself.id, master]));
+    let description = format!("remove {name} from the cluster and delete its data (CLUSTER FORGET, RESET, FLUSHALL)");
+    let remove = own.command(description, operations::REMOVE_NODE.with(&[&myself.id]));
+    let undo = observed_undo(rejoin, joined);
+    Some(request.when_safe(Step::observed(remove, removed_check(probed, myself), undo, REMOVAL_TIMEOUT)))
 }
 
 /// Builds the check that a node has been removed from the cluster.
 fn removed_check(probed: &ProbedPod<'_>, myself: &ListedNode) -> Check {
-    let description = format!("no other node lists {}", probed.name());
-    Check::Engine(EngineCheck::new("left", &[("pod", probed.name()), ("id", &myself.id)], description))
+    WithId::new(&myself.id, NodeState::Left).of(probed.name(), format!("no other node lists {}", probed.name()))
+}
+
+/// The checks of a removal from the cluster.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(super) enum NodeState {
+    Left,
+    /// `master` is a node ID, or empty if it is a master itself.
+    Joined {
+        master: String,
+    },
+}
+
+impl Condition for WithId<NodeState> {
+    fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        let probed_pods = read_pods(answers.pods, answers.outputs);
+        match &self.condition {
+            NodeState::Left => is_removed(pod, &self.id, &probed_pods),
+            NodeState::Joined { master } => has_rejoined(pod, &self.id, master, &probed_pods),
+        }
+    }
 }
 
 /// Judges whether no other node lists the removed one.
-pub(super) fn is_removed(check: &EngineCheck, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let (name, id) = (check.param("pod"), check.param("id"));
-    let others = probed_pods.iter().filter(|probed| probed.name() != name);
+fn is_removed(name: &str, id: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
+    let others = probed_pods.except(name);
     let others = others.fold(Verdict::Holds, |sum, probed| {
         sum.and(match probed.nodes() {
             None => Verdict::unknown(format!("the node list of {} is unknown", probed.name())),
@@ -149,15 +151,14 @@ pub(super) fn is_removed(check: &EngineCheck, probed_pods: &[ProbedPod<'_>]) -> 
         })
     });
     // The pod may be gone already. As long as it runs, it must not list other nodes either.
-    let myself = probed_pods.iter().find(|probed| probed.name() == name).and_then(ProbedPod::nodes);
+    let myself = probed_pods.named(name).and_then(ProbedPod::nodes);
     let alone = myself.is_none_or(Nodes::is_alone);
     others.and(if alone { Verdict::Holds } else { Verdict::not_yet(format!("{name} still lists other nodes")) })
 }
 
 /// Judges whether a node is in the cluster again: listed by all, and connected to its master.
-pub(super) fn has_rejoined(check: &EngineCheck, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let (name, id, master) = (check.param("pod"), check.param("id"), check.param("master"));
-    let Some(probed) = probed_pods.iter().find(|probed| probed.name() == name) else {
+fn has_rejoined(name: &str, id: &str, master: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
+    let Some(probed) = probed_pods.named(name) else {
         return Verdict::unknown(format!("pod {name} not found"));
     };
     let known = probed_pods.iter().fold(Verdict::Holds, |sum, probed| {

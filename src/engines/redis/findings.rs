@@ -4,7 +4,7 @@ use super::cluster::{ClusterView, short_id};
 use super::nodes::{Nodes, SLOTS};
 use super::sentinel::Address;
 use super::server::Server;
-use super::topology::ProbedPod;
+use super::topology::{ProbedPod, ProbedPods};
 use crate::engine::answer::one_line;
 use crate::engine::voting_group::is_majority;
 use crate::model::{Code, Finding, Known, Severity, Workload};
@@ -23,7 +23,7 @@ fn workload_finding(severity: Severity, code: Code, workload: &Workload, predica
 }
 
 /// Returns the findings about a master and its replicas.
-pub(super) fn replication_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
+pub(super) fn replication_findings(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
     let mut found = server_findings(probed_pods);
     found.extend(stale_masters(probed_pods));
     found.extend(empty_master(probed_pods));
@@ -35,7 +35,7 @@ pub(super) fn replication_findings(workload: &Workload, probed_pods: &[ProbedPod
 /// Returns the findings about a cluster.
 pub(super) fn cluster_findings(
     workload: &Workload,
-    probed_pods: &[ProbedPod<'_>],
+    probed_pods: &ProbedPods<'_>,
     view: &ClusterView<'_>,
 ) -> Vec<Finding> {
     let mut found = server_findings(probed_pods);
@@ -50,8 +50,8 @@ pub(super) fn cluster_findings(
     found
 }
 
-fn server_findings(probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
-    let servers = || probed_pods.iter().filter_map(|probed| Some((probed, probed.server()?)));
+fn server_findings(probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
+    let servers = || probed_pods.responding();
     let masters = servers().filter(|(_, server)| server.upstream.is_none());
     let of_masters = masters.flat_map(|(probed, server)| {
         persistence_off(probed, server).into_iter().chain(min_replicas_unmet(probed, server))
@@ -103,9 +103,10 @@ fn persistence_failed(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding
 }
 
 /// Sentinels that cannot run a failover, report another master, or cannot reach it.
-fn sentinel_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
+fn sentinel_findings(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
-    let monitored = probed_pods.iter().filter_map(|probed| Some((probed, probed.sentinel.as_ref()?.as_ref().ok()?)));
+    let monitored =
+        probed_pods.iter().filter_map(|probed| Some((probed, probed.details.sentinel.as_ref()?.as_ref().ok()?)));
     let masters: Vec<&ProbedPod<'_>> = probed_pods.iter().filter(|probed| probed.is_master()).collect();
     let mut blocked: Option<String> = None;
     for (probed, one) in monitored.flat_map(|(probed, all)| all.iter().map(move |one| (probed, one))) {
@@ -141,8 +142,8 @@ fn sentinel_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<
 }
 
 /// A master beside the one that a majority of the sentinels has elected, as after a failover whose old master has restarted.
-fn stale_masters(probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
-    let sentinels: Vec<_> = probed_pods.iter().filter_map(|probed| probed.sentinel.as_ref()).collect();
+fn stale_masters(probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
+    let sentinels: Vec<_> = probed_pods.iter().filter_map(|probed| probed.details.sentinel.as_ref()).collect();
     let votes = |master: &ProbedPod<'_>| {
         sentinels
             .iter()
@@ -179,12 +180,13 @@ fn fewer_keys(first: &ProbedPod<'_>, second: &ProbedPod<'_>) -> Option<(u64, u64
 }
 
 /// A master that is down, and whose configuration is probably that of its replicas. Sentinels would replace it by themselves.
-fn failed_master_without_persistence(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
+fn failed_master_without_persistence(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Option<Finding> {
     let is_at_risk = |server: &Server| {
         server.persists == Known::Value(false) && server.upstream.as_ref().is_some_and(|upstream| !upstream.is_up)
     };
-    let servers: Vec<&Server> = probed_pods.iter().filter_map(ProbedPod::server).collect();
-    let is_unmanaged = workload.database.is_none() && probed_pods.iter().all(|probed| probed.sentinel.is_none());
+    let servers: Vec<&Server> = probed_pods.servers().collect();
+    let is_unmanaged =
+        workload.database.is_none() && probed_pods.iter().all(|probed| probed.details.sentinel.is_none());
     let keys = servers.iter().filter_map(|server| server.keys.value()).max().filter(|keys| **keys > 0)?;
     (is_unmanaged && servers.len() < workload.replicas as usize && servers.iter().all(|server| is_at_risk(server)))
         .then(|| {
@@ -196,7 +198,7 @@ fn failed_master_without_persistence(workload: &Workload, probed_pods: &[ProbedP
 }
 
 /// A master that has started without the data of its replicas, before they have resynced from it.
-fn empty_master(probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
+fn empty_master(probed_pods: &ProbedPods<'_>) -> Option<Finding> {
     let masters: Vec<&ProbedPod<'_>> = probed_pods.iter().filter(|probed| probed.is_master()).collect();
     let [probed @ ProbedPod { server: Ok(master), .. }] = masters[..] else { return None };
     let is_unrelated = |server: &Server| server.upstream.is_some() && server.comparable_offset(master).is_none();
@@ -213,7 +215,7 @@ fn empty_master(probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
 }
 
 /// Nodes that respond, while others fail to reach them at an address that their pods no longer have.
-fn changed_addresses(workload: &Workload, probed_pods: &[ProbedPod<'_>], view: &ClusterView<'_>) -> Option<Finding> {
+fn changed_addresses(workload: &Workload, probed_pods: &ProbedPods<'_>, view: &ClusterView<'_>) -> Option<Finding> {
     let listed = || probed_pods.iter().filter_map(ProbedPod::nodes).flat_map(|nodes| &nodes.others);
     let moved = view.nodes.values().filter_map(|entry| {
         let probed = view.probed_pod(entry)?;

@@ -23,9 +23,9 @@ mod topology;
 #[cfg(test)]
 mod tests;
 
+use crate::engine::condition::{WithId, judge};
 use crate::engine::{
-    AdditionMethod, Copies, Engine, FailoverManager, FixedSettings, FollowEmpty, Operations, Promoter, RemovalMethod,
-    Restart, Resync,
+    AdditionMethod, Copies, Engine, FixedSettings, FollowEmpty, Operations, Promoter, RemovalMethod, Restart, Resync,
 };
 
 /// The entry in `ENGINES`.
@@ -36,21 +36,19 @@ pub(super) const ENGINE: Engine = Engine {
     recognition: &recognise::FINGERPRINT,
     probes: |_, pod, container| probe::probes(pod, container),
     read: topology::topology,
-    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    removal: RemovalMethod::Steps(removal::removal),
+    conditions: &[
+        judge::<removal::RemovalCheck>,
+        judge::<WithId<cluster_removal::NodeState>>,
+        judge::<promotion::PromotionCheck>,
+    ],
     resync: Resync::Verified(resync::rebuild),
     restart: Restart { risk: resync::restart_risk, ..Restart::PLAIN },
     promoter: Some(Promoter {
-        judge: promotion::judge,
         repair: promotion::repair,
         disconnect_clients: || Some(operations::DISCONNECT_CLIENTS.with(&[])),
         shard_primary_of: promotion::shard_primary_of,
-        manager: FailoverManager {
-            is_active: promotion::has_failover_manager,
-            check_no_other: promotion::check_no_other_sentinels,
-            stays_primary: promotion::stays_primary,
-            quorum_loss_hint: promotion::quorum_loss_hint,
-            ..FailoverManager::NONE
-        },
+        manager: promotion::MANAGER,
         unsaved_role: promotion::unsaved_role,
         saved_as_primary: promotion::saved_as_master,
         ..Promoter::new(promotion::promotion, 6379)

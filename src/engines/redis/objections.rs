@@ -3,13 +3,13 @@
 use super::cluster::{ClusterView, slots};
 use super::sentinel::MonitoredMaster;
 use super::server::Server;
-use super::topology::ProbedPod;
+use super::topology::{ProbedPod, ProbedPods};
 use crate::engine::voting_group::is_majority;
 use crate::model::{Known, Objection, Rule};
 use crate::phrase::few;
 
 /// Returns the blockers for stopping a replica: the master may refuse writes without it.
-pub(super) fn replica_blockers(probed_pods: &[ProbedPod<'_>]) -> Vec<Objection> {
+pub(super) fn replica_blockers(probed_pods: &ProbedPods<'_>) -> Vec<Objection> {
     let masters: Vec<&ProbedPod<'_>> = probed_pods.iter().filter(|probed| probed.is_master()).collect();
     let [ProbedPod { server: Ok(master), .. }] = masters.as_slice() else { return Vec::new() };
     let replicas = probed_pods.iter().filter(|probed| probed.server().is_some_and(|server| server.upstream.is_some()));
@@ -28,7 +28,7 @@ pub(super) fn sentinel_blockers(probed: &ProbedPod<'_>) -> Vec<Objection> {
         let why = format!("{left} of {known} sentinels would remain; a failover needs the quorum of {quorum}");
         (left < quorum && is_majority(left, known)).then(|| Rule::Quorum.transient(why).about(probed.pod.name()))
     };
-    probed.sentinel.iter().flatten().flatten().filter_map(blocker).collect()
+    probed.details.sentinel.iter().flatten().flatten().filter_map(blocker).collect()
 }
 
 /// Returns the reason if the master would refuse writes without these replicas.
@@ -52,32 +52,18 @@ pub(super) fn min_replicas_violation(master: &Server, without: &[&ProbedPod<'_>]
     (left < required).then_some(Known::Value(why))
 }
 
-/// Collects the blockers for stopping one cluster node.
-struct Blockers<'s> {
-    probed: &'s ProbedPod<'s>,
-    found: Vec<Objection>,
-}
-
-impl Blockers<'_> {
-    fn add(&mut self, code: Rule, why: String) {
-        self.found.push(code.transient(why).about(self.probed.pod.name()));
-    }
-}
-
 /// Returns the blockers for stopping the node of a pod while all other nodes stay as they are.
 pub(super) fn node_blockers(probed: &ProbedPod<'_>, view: &ClusterView<'_>) -> Vec<Objection> {
-    let mut blockers = Blockers { probed, found: Vec::new() };
     // A node that does not respond has an unknown role, which is an objection already.
     let Some(node) = probed.node() else { return Vec::new() };
     if probed.nodes().is_some_and(super::nodes::Nodes::is_alone) {
-        if node.slots > 0 {
-            blockers.add(Rule::LastCopy, format!("it is a cluster of its own with {}", slots(node.slots)));
-        }
-        return blockers.found;
+        let why = format!("it is a cluster of its own with {}", slots(node.slots));
+        return Vec::from_iter((node.slots > 0).then(|| Rule::LastCopy.transient(why).about(probed.pod.name())));
     }
+    let mut found = Vec::new();
     let down = view.pods_reporting_down();
     if !down.is_empty() {
-        blockers.add(Rule::Health, format!("the cluster is down according to {}", few(&down)));
+        found.push(Rule::Health.transient(format!("the cluster is down according to {}", few(&down))));
     }
     let failing: Vec<String> = view
         .nodes
@@ -86,19 +72,19 @@ pub(super) fn node_blockers(probed: &ProbedPod<'_>, view: &ClusterView<'_>) -> V
         .map(|entry| view.display_name(entry))
         .collect();
     if !failing.is_empty() {
-        blockers.add(Rule::MemberDown, format!("{} already marked as failing", few(&failing)));
+        found.push(Rule::MemberDown.transient(format!("{} already marked as failing", few(&failing))));
     }
     let moving = view.pods_migrating_slots();
     if !moving.is_empty() {
-        blockers.add(Rule::DataMoving, format!("slots are being migrated to or from {}", few(&moving)));
+        found.push(Rule::DataMoving.transient(format!("slots are being migrated to or from {}", few(&moving))));
     }
     let master = node.master.as_deref().and_then(|id| view.probed_pod(view.nodes.get(id)?)?.server());
     if let Some(why) = master.and_then(|master| min_replicas_violation(master, &[probed])) {
-        blockers.found.push(Rule::MinReplicas.for_now(why).about(probed.pod.name()));
+        found.push(Rule::MinReplicas.for_now(why));
     }
     if node.master.is_none() && node.slots > 0 {
         let why = format!("it is the master of {}: writes to them fail until a replica takes over", slots(node.slots));
-        blockers.add(Rule::Primary, why);
+        found.push(Rule::Primary.transient(why));
     }
-    blockers.found
+    found.into_iter().map(|one| one.about(probed.pod.name())).collect()
 }

@@ -1,35 +1,38 @@
 //! Removal of a replica: nothing may replicate from it, writes must not require it, and the sentinels must forget it.
 
+use serde::{Deserialize, Serialize};
+
 use super::objections::min_replicas_violation;
 use super::sentinel::{Address, MonitoredMaster};
-use super::topology::{ProbedPod, is_cluster};
+use super::topology::{ProbedPod, ProbedPods, is_cluster, read_pods};
 use super::{cluster_removal, recognise};
+use crate::engine::condition::Condition;
 use crate::engine::removal::check_no_followers;
 use crate::engine::shortage::SAFE_SIZE;
 use crate::engine::voting_group::is_majority;
-use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::engine::{MemberServer, ProbeAnswers, Removal, RemovalRequest};
 use crate::engines::redis::operations;
 use crate::model::{Known, Member, Objection, PodName, Role, Rule, Topology, Verdict, is_at};
 use crate::phrase::count;
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo, When};
+use crate::plan::{Check, Step, Timeout, Undo};
 
 /// A sentinel finds replicas through the master every 10 s, and other sentinels through their hello messages every 2 s.
 const RESET_TIMEOUT: Timeout = Timeout::seconds(180);
 
 /// Returns the objections against removing a member, and the steps for it.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
+    let probed_pods = read_pods(answers.pods, answers.outputs);
     if is_cluster(&probed_pods) {
         return cluster_removal::removal(answers, request, &probed_pods);
     }
-    let removed = probed_pods.iter().find(|probed| probed.name() == request.name.0);
+    let removed = probed_pods.named(request.name.as_str());
     // More members than this one may be removed in the same run.
     let (remaining, removed_pods): (Vec<_>, Vec<_>) =
         probed_pods.iter().partition(|probed| request.remains(probed.pod));
     let (mut objections, mut after) = (Vec::from_iter(check_no_cascade(answers, &request.name)), Vec::new());
     objections.extend(check_min_replicas(&probed_pods, &removed_pods));
     for probed in &remaining {
-        match &probed.sentinel {
+        match &probed.details.sentinel {
             None => {}
             Some(Err(why)) => objections.push(
                 Rule::Manager
@@ -63,11 +66,7 @@ fn rejoin_check(member: &Member) -> Option<Check> {
 
 /// Builds the check that a member has finished its sync and is connected to its master.
 pub(super) fn replicating_check(pod: &PodName) -> Check {
-    Check::Engine(EngineCheck::new(
-        "replicating",
-        &[("pod", pod.as_str())],
-        format!("{pod} replicates from its master"),
-    ))
+    RemovalCheck::Replicating.of(pod.as_str(), format!("{pod} replicates from its master"))
 }
 
 /// Replicas of the removed replica would stop replicating.
@@ -76,7 +75,7 @@ pub(super) fn check_no_cascade(answers: &ProbeAnswers<'_>, pod: &PodName) -> Opt
 }
 
 /// The master must not refuse writes because of missing replicas.
-fn check_min_replicas(probed_pods: &[ProbedPod<'_>], removed_pods: &[&ProbedPod<'_>]) -> Option<Objection> {
+fn check_min_replicas(probed_pods: &ProbedPods<'_>, removed_pods: &[&ProbedPod<'_>]) -> Option<Objection> {
     let masters: Vec<&ProbedPod<'_>> = probed_pods.iter().filter(|probed| probed.is_master()).collect();
     let [ProbedPod { server: Ok(master), .. }] = masters.as_slice() else { return None };
     let rule = "the master must keep enough replicas to accept writes";
@@ -102,8 +101,9 @@ fn check_sentinel_quorum(
     }
     let known = monitored.others.len() + 1;
     // Behind a proxy, sentinels list each other under other addresses.
-    let is_counted =
-        |one: &&&ProbedPod<'_>| one.sentinel.as_ref().is_some_and(|own| own.is_ok() || monitored.lists_sentinel(one));
+    let is_counted = |one: &&&ProbedPod<'_>| {
+        one.details.sentinel.as_ref().is_some_and(|own| own.is_ok() || monitored.lists_sentinel(one))
+    };
     let removed_count = removed_pods.iter().filter(is_counted).count();
     // Sentinels never forget one that is gone.
     let is_dead = |other: &&Address| !other.is_up && !removed_pods.iter().any(|one| one.is_host(&other.host));
@@ -133,58 +133,63 @@ fn reset_sentinel(
     removed: &ProbedPod<'_>,
     remaining: &[&ProbedPod<'_>],
 ) -> Option<Step> {
-    let container = recognise::sentinel(probed.pod)?;
-    let (pod, name) = (probed.name(), monitored.name.as_str());
-    let others = remaining.iter().filter(|other| other.name() != pod && other.sentinel.is_some()).count();
-    let ip = removed.pod.ip.as_deref().unwrap_or_default();
-    let params = [("pod", pod), ("name", name), ("gone", removed.name()), ("ip", ip), ("others", &others.to_string())];
-    let description =
-        format!("the sentinel of {pod} no longer lists {}, and has found the other members again", removed.name());
+    let sentinel = MemberServer::in_container(probed.pod, recognise::sentinel(probed.pod)?);
+    let (pod, name, gone) = (probed.name(), &monitored.name, removed.name());
+    let others = remaining.iter().filter(|other| other.name() != pod && other.details.sentinel.is_some()).count();
+    let ip = removed.pod.ip.clone().unwrap_or_default();
+    let forgotten =
+        RemovalCheck::Forgotten { name: name.clone(), gone: gone.to_owned(), ip, others: others.to_string() };
+    let description = format!("make the sentinel of {pod} forget {gone} (SENTINEL RESET {name})");
+    let effect = sentinel.command(description, operations::RESET_SENTINEL.with(&[name]));
+    let undo = Undo::NotNeeded { why: "sentinels find a returning replica by themselves".to_owned() };
+    let description = format!("the sentinel of {pod} no longer lists {gone}, and has found the other members again");
     Some(Step {
-        when: When::Always,
         // A sentinel finds the replicas only through the master: after a reset, it could not replace one that is down.
-        requires: vec![Check::Engine(EngineCheck::new(
-            "master-up",
-            &params[..2],
-            format!("the sentinel of {pod} reaches the master"),
-        ))],
-        effect: Effect::Command {
-            pod: ObjectRef::of(&probed.pod.meta),
-            container,
-            description: format!("make the sentinel of {pod} forget {} (SENTINEL RESET {name})", removed.name()),
-            operation: operations::RESET_SENTINEL.with(&[name]),
-        },
-        applied_when: AppliedWhen::Idempotent,
-        ensures: vec![Check::Engine(EngineCheck::new("forgotten", &params, description))],
-        undo: Undo::NotNeeded { why: "sentinels find a returning replica by themselves".to_owned() },
-        timeout: RESET_TIMEOUT,
+        requires: vec![
+            RemovalCheck::MasterUp { name: name.clone() }.of(pod, format!("the sentinel of {pod} reaches the master")),
+        ],
+        ensures: vec![forgotten.of(pod, description)],
+        ..Step::idempotent(effect, undo, RESET_TIMEOUT)
     })
 }
 
 /// Builds the check that no server lists the member as its replica.
 fn disconnected_check(removed: &ProbedPod<'_>) -> Option<Check> {
-    let ip = removed.pod.ip.as_deref()?;
-    let params = [("pod", removed.name()), ("ip", ip)];
-    Some(Check::Engine(EngineCheck::new(
-        "disconnected",
-        &params,
-        format!("no server lists {} as its replica", removed.name()),
-    )))
+    let (name, ip) = (removed.name(), removed.pod.ip.clone()?);
+    Some(RemovalCheck::Disconnected { ip }.of(name, format!("no server lists {name} as its replica")))
 }
 
-/// Judges a check of this engine. A missing answer does not prove a removal.
-pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    match check.code.as_str() {
-        "left" => cluster_removal::is_removed(check, &probed_pods),
-        "joined" => cluster_removal::has_rejoined(check, &probed_pods),
-        "replicating" => judge_replicating(check.param("pod"), answers.topology),
-        "disconnected" => is_disconnected(check, &probed_pods),
-        "master-up" => judge_sentinel(check, &probed_pods, |_, monitored| reaches_master(monitored, &probed_pods)),
-        "forgotten" => judge_sentinel(check, &probed_pods, |probed, monitored| {
-            is_forgotten(check, probed, monitored, &probed_pods)
-        }),
-        other => Verdict::broken(format!("Redis has no check named {other}")),
+/// The checks of a removal. Those with the `name` of a master are about the pod's sentinel.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(super) enum RemovalCheck {
+    Replicating,
+    Disconnected {
+        ip: String,
+    },
+    MasterUp {
+        name: String,
+    },
+    /// It no longer lists the pod `gone` with its `ip`, and lists a number of `others`.
+    Forgotten {
+        name: String,
+        gone: String,
+        ip: String,
+        others: String,
+    },
+}
+
+impl Condition for RemovalCheck {
+    fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        let all = &read_pods(answers.pods, answers.outputs);
+        match self {
+            Self::Replicating => judge_replicating(pod, answers.topology),
+            Self::Disconnected { ip } => is_disconnected(pod, ip, all),
+            Self::MasterUp { name } => judge_sentinel(pod, name, all, |_, monitored| reaches_master(monitored, all)),
+            Self::Forgotten { name, gone, ip, others } => judge_sentinel(pod, name, all, |probed, monitored| {
+                is_forgotten(probed, monitored, gone, ip, others.parse().unwrap_or(usize::MAX), all)
+            }),
+        }
     }
 }
 
@@ -199,9 +204,8 @@ fn judge_replicating(pod: &str, topology: &Topology) -> Verdict {
     }
 }
 
-fn is_disconnected(check: &EngineCheck, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let (name, ip) = (check.param("pod"), check.param("ip"));
-    let others = probed_pods.iter().filter(|probed| probed.name() != name);
+fn is_disconnected(name: &str, ip: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
+    let others = probed_pods.except(name);
     others.fold(Verdict::Holds, |sum, probed| {
         sum.and(match &probed.server {
             Err(why) => Verdict::unknown(format!("the replicas of {} are unknown ({why})", probed.name())),
@@ -218,15 +222,15 @@ fn is_disconnected(check: &EngineCheck, probed_pods: &[ProbedPod<'_>]) -> Verdic
 
 /// Judges the state that the sentinel of a check reports.
 fn judge_sentinel(
-    check: &EngineCheck,
-    probed_pods: &[ProbedPod<'_>],
+    pod: &str,
+    name: &str,
+    probed_pods: &ProbedPods<'_>,
     judge: impl Fn(&ProbedPod<'_>, &MonitoredMaster) -> Verdict,
 ) -> Verdict {
-    let (pod, name) = (check.param("pod"), check.param("name"));
-    let Some(probed) = probed_pods.iter().find(|probed| probed.name() == pod) else {
+    let Some(probed) = probed_pods.named(pod) else {
         return Verdict::unknown(format!("pod {pod} not found"));
     };
-    let monitored = match &probed.sentinel {
+    let monitored = match &probed.details.sentinel {
         Some(Ok(all)) => all.iter().find(|monitored| monitored.name == name),
         Some(Err(why)) => return Verdict::unknown(format!("the sentinel of {pod} does not respond ({why})")),
         None => return Verdict::unknown(format!("{pod} has no sentinel")),
@@ -237,7 +241,7 @@ fn judge_sentinel(
     )
 }
 
-fn reaches_master(monitored: &MonitoredMaster, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+fn reaches_master(monitored: &MonitoredMaster, probed_pods: &ProbedPods<'_>) -> Verdict {
     let is_silent = |probed: &ProbedPod<'_>| probed.is_host(&monitored.master.host) && !probed.is_master();
     if monitored.master.is_up && !monitored.failover_in_progress && !probed_pods.iter().any(is_silent) {
         Verdict::Holds
@@ -247,14 +251,15 @@ fn reaches_master(monitored: &MonitoredMaster, probed_pods: &[ProbedPod<'_>]) ->
 }
 
 fn is_forgotten(
-    check: &EngineCheck,
     probed: &ProbedPod<'_>,
     monitored: &MonitoredMaster,
-    probed_pods: &[ProbedPod<'_>],
+    gone: &str,
+    ip: &str,
+    required: usize,
+    probed_pods: &ProbedPods<'_>,
 ) -> Verdict {
-    let (pod, gone) = (probed.name(), check.param("gone"));
-    let required = check.param("others").parse().unwrap_or(usize::MAX);
-    if monitored.lists_pod(&probed.pod.meta.namespace, gone, check.param("ip")) {
+    let pod = probed.name();
+    if monitored.lists_pod(&probed.pod.meta.namespace, gone, ip) {
         return Verdict::not_yet(format!("the sentinel of {pod} still lists {gone}"));
     }
     if monitored.others.len() < required {

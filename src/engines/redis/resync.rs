@@ -1,7 +1,7 @@
 //! Whether a member can start with an empty or outdated volume without a loss of data.
 
 use super::removal::{check_no_cascade, replicating_check};
-use super::topology::{ProbedPod, is_cluster};
+use super::topology::{ProbedPod, is_cluster, read_pods};
 use crate::engine::removal::no_resync;
 use crate::engine::{ProbeAnswers, Rebuild, RebuildRequest};
 use crate::model::{Member, Objection, PodName};
@@ -21,13 +21,13 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
 
 /// Returns the check that a replica has resynced, or the reason why it must not start on an empty volume.
 pub(super) fn resynced_when(answers: &ProbeAnswers<'_>, name: &PodName) -> Result<Check, Objection> {
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
+    let probed_pods = read_pods(answers.pods, answers.outputs);
     if is_cluster(&probed_pods) {
         let description =
             "a Redis Cluster node stores its ID on its volume: with an empty one it would not belong to the cluster";
         return Err(no_resync(description));
     }
-    if probed_pods.iter().any(|probed| probed.name() == name.as_str() && probed.sentinel.is_some()) {
+    if probed_pods.iter().any(|probed| probed.name() == name.as_str() && probed.details.sentinel.is_some()) {
         return Err(no_resync(format!("the sentinel of {name} stores its ID and the other sentinels on its volume")));
     }
     let masters: Vec<&Member> = answers.topology.primaries().collect();
@@ -44,19 +44,19 @@ pub(super) fn resynced_when(answers: &ProbeAnswers<'_>, name: &PodName) -> Resul
 
 /// A master that restarts has only what it had saved, and its replicas discard everything else when they resync from it.
 pub(super) fn restart_risk(answers: &ProbeAnswers<'_>, name: &PodName) -> Option<String> {
-    let mut others = ProbedPod::all(answers.pods, answers.outputs);
+    let probed_pods = read_pods(answers.pods, answers.outputs);
     // Its settings may be only in memory, or its ConfigMap may have changed.
-    let own = others.iter().find(|probed| probed.name() == name.as_str() && probed.is_master());
+    let own = probed_pods.named(name.as_str()).filter(|probed| probed.is_master());
     if own.and_then(ProbedPod::server).is_some_and(|server| server.followers.is_empty()) {
         return Some(format!(
             "{name} has no replica, and starts empty if its configuration has another appendonly or dir than it runs with"
         ));
     }
-    others.retain(|probed| probed.name() != name.as_str());
+    let others = || probed_pods.except(name.as_str());
     let has_lost_its_master = |probed: &ProbedPod<'_>| {
         probed.server().and_then(|server| server.upstream.as_ref()).is_some_and(|upstream| !upstream.is_up)
     };
-    let has_no_master = !others.is_empty() && !others.iter().any(ProbedPod::is_master);
-    (has_no_master || others.iter().any(has_lost_its_master))
+    let has_no_master = others().next().is_some() && !others().any(ProbedPod::is_master);
+    (has_no_master || others().any(has_lost_its_master))
         .then(|| format!("{name} may restart as the master, with older data than its replicas"))
 }

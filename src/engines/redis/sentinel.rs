@@ -2,7 +2,7 @@
 
 use super::info::parts;
 use super::probe;
-use super::topology::ProbedPod;
+use super::topology::{ProbedPod, ProbedPods};
 use crate::engine::answer::{self, one_line};
 use crate::model::{Known, Namespace, Part, PartCopy, Pod, ProbeOutput, is_at};
 
@@ -75,12 +75,12 @@ impl MonitoredMaster {
     }
 
     /// The sentinels that elect the one to run a failover, as the sentinel of `own` lists them.
-    pub(super) fn voters(&self, own: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Part {
+    pub(super) fn voters(&self, own: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>) -> Part {
         let vote = |address: &Address| {
             let probed = probed_pods.iter().find(|probed| probed.is_host(&address.host));
             let is_cut_off = |one: &Self| one.name == self.name && !one.has_reached_master;
-            let works =
-                probed.is_none_or(|probed| matches!(&probed.sentinel, Some(Ok(all)) if !all.iter().any(is_cut_off)));
+            let works = probed
+                .is_none_or(|probed| matches!(&probed.details.sentinel, Some(Ok(all)) if !all.iter().any(is_cut_off)));
             PartCopy::new(None, address.is_up && works)
         };
         Part::voters("sentinel", self.others.iter().map(vote).chain([PartCopy::new(Some(own.pod.name()), true)]))

@@ -298,13 +298,13 @@ fn a_node_is_removed_only_without_slots_and_when_all_others_have_forgotten_it() 
     let outputs = answers("healthy", &SHARD);
     let planned = removal(&outputs, "shard-0");
     let reported = objections(&planned);
-    assert_eq!(reported[0], "settings: shard-0 is the master of 5461 slots with 0 keys");
+    assert_eq!(reported[0], "copyKept: shard-0 is the master of 5461 slots with 0 keys");
     assert_eq!(
         reported[1..],
-        ["quorumKept: 2 masters with slots would remain", "cascade: shard-0 has replicas: shard-4"]
+        ["tolerance: 2 masters with slots would remain", "cascade: shard-0 has replicas: shard-4"]
     );
     let planned = removal(&outputs, "shard-5");
-    assert_eq!(objections(&planned), ["lastCopy: master shard-1 would have no replica"]);
+    assert_eq!(objections(&planned), ["lastReplica: master shard-1 would have no replica"]);
     let [step] = planned.before.as_slice() else { panic!("{planned:?}") };
     let [crate::plan::Check::Engine(left)] = step.ensures.as_slice() else { panic!("{step:?}") };
     assert!(judge("shard", &outputs, left).is(ObjectionKind::Transient));

@@ -5,41 +5,24 @@ use std::collections::BTreeSet;
 use super::sentinel::{self, MonitoredMaster};
 use super::server::{ConnectedReplica, Server};
 use super::{cluster, findings, objections};
+use crate::engine::probed;
 use crate::model::{Known, Lag, Member, Pod, ProbeOutput, Role, Sessions, Topology, Workload};
 use crate::phrase::{count, few};
 
 /// A pod with its server and its sentinel.
-pub(super) struct ProbedPod<'a> {
-    pub(super) pod: &'a Pod,
-    /// The server, or the reason why its state is unknown.
-    pub(super) server: Result<Server, String>,
+pub(super) type ProbedPod<'a> = probed::ProbedPod<'a, Server, Details>;
+pub(super) type ProbedPods<'a> = probed::ProbedPods<'a, Server, Details>;
+
+pub(super) struct Details {
     /// The masters that its sentinel monitors, or the reason why they are unknown; `None` without a sentinel.
     pub(super) sentinel: Option<Result<Vec<MonitoredMaster>, String>>,
 }
 
-impl<'a> ProbedPod<'a> {
-    /// Parses the answers of all pods.
-    pub(super) fn all(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> Vec<Self> {
-        let read =
-            |pod: &'a Pod| Self { pod, server: Server::read(outputs, pod), sentinel: sentinel::read(outputs, pod) };
-        pods.iter().map(|pod| read(pod)).collect()
-    }
+pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> ProbedPods<'a> {
+    probed::parse(pods, outputs, Server::read).with_details(|pod| Details { sentinel: sentinel::read(outputs, pod) })
+}
 
-    /// Returns the pod's name.
-    pub(super) fn name(&self) -> &'a str {
-        &self.pod.meta.name
-    }
-
-    /// Returns the server, if it responded.
-    pub(super) fn server(&self) -> Option<&Server> {
-        self.server.as_ref().ok()
-    }
-
-    /// Whether a host name or address is this pod's.
-    pub(super) fn is_host(&self, host: &str) -> bool {
-        self.pod.is_host(host)
-    }
-
+impl ProbedPod<'_> {
     /// Whether the server reports that it is a master.
     pub(super) fn is_master(&self) -> bool {
         self.server().is_some_and(|server| server.upstream.is_none())
@@ -47,42 +30,40 @@ impl<'a> ProbedPod<'a> {
 }
 
 /// Whether the servers are nodes of a Redis Cluster.
-pub(super) fn is_cluster(probed_pods: &[ProbedPod<'_>]) -> bool {
-    probed_pods.iter().filter_map(ProbedPod::server).any(|server| server.in_cluster)
+pub(super) fn is_cluster(probed_pods: &ProbedPods<'_>) -> bool {
+    probed_pods.servers().any(|server| server.in_cluster)
+}
+
+pub(super) fn has_sentinels(probed_pods: &ProbedPods<'_>) -> bool {
+    probed_pods.iter().any(|probed| probed.details.sentinel.is_some())
+}
+
+/// Whether Sentinel or Redis Cluster demotes a master that returns after a failover.
+pub(super) fn is_managed(probed_pods: &ProbedPods<'_>) -> bool {
+    is_cluster(probed_pods) || has_sentinels(probed_pods)
 }
 
 /// Builds the topology.
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let probed_pods = ProbedPod::all(pods, outputs);
+    let probed_pods = read_pods(pods, outputs);
     let topology = if is_cluster(&probed_pods) {
         cluster::topology(workload, &probed_pods)
     } else {
         master_and_replicas(workload, &probed_pods)
     };
     let title = probed_pods.iter().find_map(|probed| Some(probed.server()?.version.title.to_owned()));
-    Topology { version: version(&probed_pods), title, ..topology }
-}
-
-/// Returns the version that all members have.
-fn version(probed_pods: &[ProbedPod<'_>]) -> Known<String> {
-    let versions: BTreeSet<&str> =
-        probed_pods.iter().filter_map(ProbedPod::server).map(|server| server.version.number.as_str()).collect();
-    let reason = probed_pods.iter().find_map(|probed| probed.server.as_ref().err());
-    match versions.len() {
-        0 => Known::unknown(reason.map_or("no pods", String::as_str)),
-        1 => Known::or_unknown(versions.first().map(|version| (*version).to_owned()), "no pods"),
-        _ => Known::unknown(format!("members differ: {}", versions.into_iter().collect::<Vec<_>>().join(", "))),
-    }
+    Topology { version: probed_pods.version(|server| &server.version.number), title, ..topology }
 }
 
 /// The only master, or the reason why there is none to compare with.
 type Master<'s> = Result<&'s Server, String>;
 
 /// Builds the topology of a master and its replicas.
-fn master_and_replicas(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Topology {
+fn master_and_replicas(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Topology {
     let (master, upstream) = (master(probed_pods), upstream(probed_pods));
     let sentinels = |probed: &ProbedPod<'_>| {
         probed
+            .details
             .sentinel
             .iter()
             .flatten()
@@ -105,7 +86,7 @@ fn master_and_replicas(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> To
     }
 }
 
-fn master<'s>(probed_pods: &'s [ProbedPod<'_>]) -> Master<'s> {
+fn master<'s>(probed_pods: &'s ProbedPods<'_>) -> Master<'s> {
     let found: Vec<&Server> =
         probed_pods.iter().filter(|probed| probed.is_master()).filter_map(ProbedPod::server).collect();
     match found.as_slice() {
@@ -118,7 +99,7 @@ fn master<'s>(probed_pods: &'s [ProbedPod<'_>]) -> Master<'s> {
 
 /// Returns the master outside the StatefulSet, if no member is or might be a master. Only a link that is up proves that it
 /// exists: otherwise the configured host may be a deleted pod.
-fn upstream(probed_pods: &[ProbedPod<'_>]) -> Option<String> {
+fn upstream(probed_pods: &ProbedPods<'_>) -> Option<String> {
     if probed_pods.iter().any(|probed| probed.is_master() || probed.server.is_err()) {
         return None;
     }
@@ -131,7 +112,7 @@ fn upstream(probed_pods: &[ProbedPod<'_>]) -> Option<String> {
     (found.len() == 1).then(|| found.into_iter().next()).flatten()
 }
 
-fn member(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>], master: &Master<'_>) -> Member {
+fn member(probed: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>, master: &Master<'_>) -> Member {
     let server = match &probed.server {
         Ok(server) => server,
         Err(why) => return Member::unknown(probed.pod.name(), why),
@@ -144,7 +125,7 @@ fn member(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>], master: &Master
 pub(super) fn base_member(
     probed: &ProbedPod<'_>,
     server: &Server,
-    probed_pods: &[ProbedPod<'_>],
+    probed_pods: &ProbedPods<'_>,
     master: &Result<&Server, String>,
 ) -> Member {
     let sessions = server.clients.clone().map(|unclassified| Sessions { unclassified, ..Sessions::default() });
@@ -197,7 +178,7 @@ fn lag(probed: &ProbedPod<'_>, server: &Server, is_up: bool, master: &Result<&Se
 }
 
 /// Returns the name of a replica: its pod, or else its address.
-fn display_name(follower: &ConnectedReplica, probed_pods: &[ProbedPod<'_>]) -> String {
+fn display_name(follower: &ConnectedReplica, probed_pods: &ProbedPods<'_>) -> String {
     let pod = probed_pods.iter().find(|probed| probed.is_host(&follower.host));
     pod.map_or_else(
         || crate::engine::answer::one_line(&format!("{}:{}", follower.host, follower.port)),
@@ -206,15 +187,15 @@ fn display_name(follower: &ConnectedReplica, probed_pods: &[ProbedPod<'_>]) -> S
 }
 
 /// Describes a master outside the StatefulSet, and the sentinels.
-fn summary(upstream: Option<&str>, probed_pods: &[ProbedPod<'_>]) -> Option<String> {
+fn summary(upstream: Option<&str>, probed_pods: &ProbedPods<'_>) -> Option<String> {
     let upstream = upstream.map(|upstream| format!("all replicate from {upstream} outside this StatefulSet"));
     let parts: Vec<String> = upstream.into_iter().chain(sentinel_summary(probed_pods)).collect();
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
 /// Describes the sentinels: "3 sentinels for mymaster, quorum 2".
-fn sentinel_summary(probed_pods: &[ProbedPod<'_>]) -> Option<String> {
-    let sentinels: Vec<_> = probed_pods.iter().filter_map(|probed| probed.sentinel.as_ref()).collect();
+fn sentinel_summary(probed_pods: &ProbedPods<'_>) -> Option<String> {
+    let sentinels: Vec<_> = probed_pods.iter().filter_map(|probed| probed.details.sentinel.as_ref()).collect();
     let monitored: Vec<&MonitoredMaster> =
         sentinels.iter().filter_map(|sentinel| sentinel.as_ref().ok()).flatten().collect();
     if sentinels.is_empty() {

@@ -12,8 +12,10 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::engine::answer::one_line;
+use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::peers::{self, Peer};
+use crate::engine::probed::{self, ProbedPods};
 use crate::engine::script::single_probe;
 use crate::engine::sections::Sections;
 use crate::engine::unserved::data_without_writes;
@@ -43,7 +45,8 @@ pub(super) const ENGINE: Engine = Engine {
     recognition: &FINGERPRINT,
     probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read,
-    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    removal: RemovalMethod::Steps(removal::removal),
+    conditions: &[judge::<WithId<removal::ServerState>>],
     leader_transfer_hint: Some(
         "each shard has its own primary: to move it, change primary_replica with `table.config().update`",
     ),
@@ -206,11 +209,13 @@ impl Tables {
 
     /// The shards with a replica on a server: each needs a ready replica, and a quorum of those that vote. Other servers notice an
     /// unresponsive one only after a while, so replicas on servers without a response do not count.
-    fn parts(&self, server: &str, answers: &Answers<'_>) -> Vec<Part> {
+    fn parts(&self, server: &str, probed_pods: &ProbedPods<'_, Self>) -> Vec<Part> {
         let copy = |replica: &Replica| {
-            let pod = answers.iter().find(|(pod, _)| self.server(pod).is_some_and(|one| one.name == replica.server));
-            let is_ready = replica.state == "ready" && pod.is_none_or(|(_, answer)| answer.is_ok());
-            PartCopy::new(pod.map(|(pod, _)| (*pod).into()), is_ready)
+            let pod = probed_pods
+                .iter()
+                .find(|probed| self.server(probed.name()).is_some_and(|one| one.name == replica.server));
+            let is_ready = replica.state == "ready" && pod.is_none_or(|probed| probed.server.is_ok());
+            PartCopy::new(pod.map(|probed| probed.pod.name()), is_ready)
         };
         let mut parts = Vec::new();
         for table in &self.status {
@@ -236,14 +241,11 @@ impl Tables {
     }
 }
 
-/// The answer of each pod, by its name.
-type Answers<'a> = BTreeMap<&'a str, Result<Tables, String>>;
-
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let answers: Answers<'_> = pods.iter().map(|pod| (pod.meta.name.as_str(), Tables::read(outputs, pod))).collect();
-    let mut topology = peers::topology(pods, |pod| {
-        let tables = answers[pod.meta.name.as_str()].as_ref().map_err(Clone::clone)?;
-        let server = tables.server(&pod.meta.name).ok_or("its server name is unknown")?;
+    let probed_pods = probed::parse(pods, outputs, Tables::read);
+    let mut topology = peers::topology(&probed_pods, |probed| {
+        let tables = probed.answer()?;
+        let server = tables.server(probed.name()).ok_or("its server name is unknown")?;
         let version = server.process.version.split(' ').nth(1).map(one_line);
         let shards = || tables.status.iter().flat_map(Status::shards);
         let primaries = shards().filter(|shard| shard.primary_replicas.contains(&server.name)).count();
@@ -252,16 +254,15 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
             share: Some(format!("{}, {primaries} as primary", count(copies, "shard"))),
             connections: tables.clients(&server.name),
             version: Known::or_unknown(version, "no version reported"),
-            parts: tables.parts(&server.name, &answers),
+            parts: tables.parts(&server.name, &probed_pods),
             objections: tables.check_available().into_iter().collect(),
             ..Peer::named(one_line(&server.name))
         })
     });
-    let reported = || answers.values().flatten();
-    topology.cluster = reported().next().map(|reported| {
+    topology.cluster = probed_pods.servers().next().map(|reported| {
         format!("{}, {}", count(reported.servers.len(), "server"), count(reported.status.len(), "table"))
     });
-    let tables = reported().flat_map(|reported| &reported.status);
+    let tables = probed_pods.servers().flat_map(|reported| &reported.status);
     topology.findings.extend(data_without_writes(
         workload,
         tables.map(|table| (table.label(), table.availability.ready_for_writes)),

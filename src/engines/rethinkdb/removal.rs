@@ -5,18 +5,21 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Config, ID, SCRIPT, ShardConfig, Tables, label};
+use super::{Config, SCRIPT, ShardConfig, Tables, label};
+use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Parameter::{Optional, Word};
 use crate::engine::operation::operations;
-use crate::engine::removal::{holds_if, none_remaining, one_per_run};
+use crate::engine::probed::ProbedPod;
+use crate::engine::removal::{holds_if, none_remaining, observed_undo, one_per_run};
 use crate::engine::script::change_argv;
 use crate::engine::shortage::SAFE_SIZE;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Objection, Rule, Verdict};
 use crate::phrase::{count, few};
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Operation, Step, Timeout, Undo};
+use crate::plan::{AppliedWhen, Operation, Step, Timeout};
 
 /// Copying large tables takes hours.
 const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
@@ -43,13 +46,14 @@ impl Move<'_> {
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     let pod = request.name.as_str();
-    let tables = match answers.first_answer(|pod| request.remains(pod), |pod| Tables::read(answers.outputs, pod)) {
+    let probed_pods = answers.parse(Tables::read);
+    let tables = match probed_pods.first_answer(|pod| request.remains(pod), ProbedPod::answer) {
         Ok(tables) => tables,
         Err(why) => {
             let measured = format!("the tables on {pod} are unknown ({why})");
             let rule = "every table must have a replica on another server";
             let objection = Rule::CopyKept.unknown(measured).limit(rule);
-            return Removal { objections: vec![objection], ..Removal::default() };
+            return Removal::refused(vec![objection]);
         }
     };
     // A server that does not run is listed only in `table_config`, under its name.
@@ -59,14 +63,11 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         let measured = format!("no server in the cluster has the name or host name {pod}");
         let rule = "its replicas must be known";
         let objection = Rule::CopyKept.unknown(measured).limit(rule);
-        return Removal { objections: vec![objection], ..Removal::default() };
+        return Removal::refused(vec![objection]);
     }
-    let check = |code, description: &str| {
-        let params = [("pod", pod), ("server", server), ("tables", &hosted.len().to_string())];
-        Check::Engine(EngineCheck::new(code, &params, format!("{pod} {description}")))
-    };
-    let rejoined_when = vec![check("joined", "is in the cluster and its replicas are ready")];
-    let still_empty = Some(check("empty", "has no replicas"));
+    let check = |state, predicate: &str| WithId::new(server, state).of(pod, format!("{pod} {predicate}"));
+    let rejoined_when = vec![check(ServerState::Joined, "is in the cluster and its replicas are ready")];
+    let still_empty = Some(check(ServerState::Empty, "has no replicas"));
     if hosted.is_empty() {
         return Removal { still_empty, rejoined_when, drains_data: true, ..Removal::default() };
     }
@@ -74,32 +75,28 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let targets: Vec<&str> =
         remaining.filter_map(|pod| tables.server(&pod.meta.name)).map(|server| server.name.as_str()).collect();
     let moves = plan_moves(&tables.config, server, &targets);
-    let mut objections = objections(&tables, &moves, &hosted);
+    let mut objections = objections(tables, &moves, &hosted);
     objections.extend((answers.pods.iter().filter(|pod| !request.remains(pod)).count() > 1).then(one_per_run));
-    let Some((pod_ref, container)) = request.any_remaining_pod() else {
-        return Removal { objections, ..Removal::default() };
+    let Some(via) = request.any_remaining_server() else { return Removal::refused(objections) };
+    let reconfigure = |description: String, shards: fn(&Move<'_>) -> Vec<ShardConfig>| {
+        via.command(description, set_replicas(&moves, shards))
     };
-    let reconfigure = |description: String, shards: fn(&Move<'_>) -> Vec<ShardConfig>| Effect::Command {
-        pod: pod_ref.clone(),
-        container: container.clone(),
-        description,
-        operation: set_replicas(&moves, shards),
-    };
-    let (all, restored) = (count(hosted.len(), "table"), check("restored", "has its previous replicas again"));
+    let all = count(hosted.len(), "table");
+    let restored = check(ServerState::Restored { tables: hosted.len().to_string() }, "has its previous replicas again");
     let restore =
         reconfigure(format!("add the replicas of {all} on {pod} again (table_config)"), |one| one.table.shards.clone());
     let step = Step::observed(
         reconfigure(format!("move the replicas of {all} from {pod} to other servers (table_config)"), |one| {
             one.after.clone()
         }),
-        check("empty", "has no replicas"),
-        Undo::by(restore, AppliedWhen::Observed(restored.clone()), vec![restored]),
+        check(ServerState::Empty, "has no replicas"),
+        observed_undo(restore, restored),
         DRAIN_TIMEOUT,
     );
-    let applied_when = AppliedWhen::Observed(check("unlisted", "is not in table_config"));
+    let applied_when = AppliedWhen::Observed(check(ServerState::Unlisted, "is not in table_config"));
     Removal {
         objections,
-        before: vec![Step { requires: vec![Check::SafeToRemove { pod: pod.into() }], applied_when, ..step }],
+        before: vec![request.when_safe(Step { applied_when, ..step })],
         still_empty,
         rejoined_when,
         drains_data: true,
@@ -201,37 +198,51 @@ fn update_query(shards: &[[&str; 4]]) -> String {
     json!([1, array(shards.chunk_by(|one, next| one[0] == next[0]).map(update).collect()), {}]).to_string()
 }
 
-/// Evaluates the checks of a removal by the output of the other servers. Missing information counts as "not yet".
-pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-    let (pod, server) = (check.param("pod"), check.param("server"));
-    let tables = match answers.first_answer(|one| one.meta.name != pod, |pod| Tables::read(answers.outputs, pod)) {
-        Ok(tables) => tables,
-        Err(why) => return Verdict::unknown(format!("no other server reports the tables ({why})")),
-    };
-    let table_count = tables.tables_on(server).len();
-    let copied =
-        || holds_if(tables.status.iter().all(super::Status::is_ready), || "replicas are still backfilling".to_owned());
-    match check.code.as_str() {
-        "unlisted" => {
-            let listed = tables.config.iter().flat_map(|table| &table.shards).any(|shard| shard.is_on(server));
-            holds_if(!listed, || format!("table_config still lists {pod}"))
-        }
-        "empty" => copied().and(none_remaining(table_count, "table", &format!("still on {pod}"))),
-        "restored" => {
-            let expected = check.param("tables").parse().unwrap_or(usize::MAX);
-            copied().and(holds_if(table_count >= expected, || {
-                format!("{pod} has replicas of only {}", count(table_count, "table"))
-            }))
-        }
-        "joined" => {
-            let shards = || tables.status.iter().flat_map(super::Status::shards);
-            let mut own = shards().flat_map(|shard| &shard.replicas).filter(|copy| copy.server == server);
-            let is_listed = tables.servers.iter().any(|one| one.name == server);
-            holds_if(is_listed, || format!("{pod} has not joined the cluster yet"))
-                .and(holds_if(own.all(|copy| copy.state == "ready"), || {
-                    format!("replicas on {pod} are still backfilling")
+/// The checks of a removal. They are judged by the output of the other servers; the ID is the name of the server.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(super) enum ServerState {
+    Unlisted,
+    Empty,
+    /// It has replicas of this number of tables.
+    Restored {
+        tables: String,
+    },
+    Joined,
+}
+
+impl Condition for WithId<ServerState> {
+    fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        let (server, probed_pods) = (self.id.as_str(), answers.parse(Tables::read));
+        let tables = match probed_pods.first_answer(|one| one.meta.name != pod, ProbedPod::answer) {
+            Ok(tables) => tables,
+            Err(why) => return Verdict::unknown(format!("no other server reports the tables ({why})")),
+        };
+        let table_count = tables.tables_on(server).len();
+        let copied = || {
+            holds_if(tables.status.iter().all(super::Status::is_ready), || "replicas are still backfilling".to_owned())
+        };
+        match &self.condition {
+            ServerState::Unlisted => {
+                let listed = tables.config.iter().flat_map(|table| &table.shards).any(|shard| shard.is_on(server));
+                holds_if(!listed, || format!("table_config still lists {pod}"))
+            }
+            ServerState::Empty => copied().and(none_remaining(table_count, "table", &format!("still on {pod}"))),
+            ServerState::Restored { tables: expected } => {
+                let expected = expected.parse().unwrap_or(usize::MAX);
+                copied().and(holds_if(table_count >= expected, || {
+                    format!("{pod} has replicas of only {}", count(table_count, "table"))
                 }))
+            }
+            ServerState::Joined => {
+                let shards = || tables.status.iter().flat_map(super::Status::shards);
+                let mut own = shards().flat_map(|shard| &shard.replicas).filter(|copy| copy.server == server);
+                let is_listed = tables.servers.iter().any(|one| one.name == server);
+                holds_if(is_listed, || format!("{pod} has not joined the cluster yet"))
+                    .and(holds_if(own.all(|copy| copy.state == "ready"), || {
+                        format!("replicas on {pod} are still backfilling")
+                    }))
+            }
         }
-        other => Verdict::broken(format!("{ID} has no check named {other}")),
     }
 }

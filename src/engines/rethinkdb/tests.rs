@@ -102,7 +102,7 @@ fn replicas_move_to_other_servers_before_a_removal() {
     let objections = objection_texts(&plan_removal(&all, &["s1", "s2"]));
     assert_eq!(
         objections,
-        ["quorum: app.t would have fewer than 3 replicas (a table must survive the loss of one more server)"]
+        ["tolerance: app.t would have fewer than 3 replicas (a table must survive the loss of one more server)"]
     );
     // Shards with two replicas each.
     let two = replace_in_outputs(&all, "\"replicas\": [\"s2\", \"s1\", \"s3\"]", "\"replicas\": [\"s3\", \"s1\"]");
@@ -110,7 +110,7 @@ fn replicas_move_to_other_servers_before_a_removal() {
     let removal = plan_removal(&two, &["s1", "s2"]);
     assert_eq!(objection_texts(&removal), [] as [&str; 0]);
     let Effect::Command { operation, description, .. } = &removal.before[0].effect else { panic!("a command") };
-    let argv = crate::engine::argv(operation).unwrap();
+    let argv = crate::engines::argv(operation).unwrap();
     assert_eq!(description, "move the replicas of 1 table from s3 to other servers (table_config)");
     // Drivers encode `r.expr([r.db('rethinkdb').table('table_config').get(ID).update({shards: [...]})])` like this.
     let shard = "{\"nonvoting_replicas\":[2,[]],\"primary_replica\":\"s1\",\"replicas\":[2,[\"s1\",\"s2\"]]}";
@@ -124,7 +124,7 @@ fn replicas_move_to_other_servers_before_a_removal() {
 fn removal_checks_are_judged_by_the_location_of_the_tables() {
     let outputs = answers("healthy", 3);
     let evaluate = |code: &str, outputs: &[ProbeOutput]| {
-        let check = EngineCheck::new(code, &[("pod", "s3"), ("server", "s3"), ("tables", "1")], "");
+        let check = EngineCheck::new(code, &[("pod", "s3"), ("id", "s3"), ("tables", "1")], "");
         why(judge(&ENGINE, &pods(), outputs, &check))
     };
     assert_eq!((evaluate("restored", &outputs), evaluate("joined", &outputs)), (String::new(), String::new()));

@@ -15,7 +15,7 @@ use std::path::Path;
 use super::*;
 use crate::engine::{Maintenance, ProbeAnswers, Promotion, Removal, RemovalRequest, blockers};
 use crate::model::{Answer, Code, ContainerSpec, Known, Objection, Role, Rule, Severity};
-use crate::model::{Probe, Verdict};
+use crate::model::{Obstacle, Probe, Verdict};
 use crate::plan::Check;
 use crate::plan::EngineCheck;
 
@@ -169,7 +169,7 @@ pub(crate) fn why(verdict: Verdict) -> String {
 
 /// The reasons not to remove a member: `code: measured (rule)`.
 pub(crate) fn objection_texts(removal: &Removal) -> Vec<String> {
-    let describe = |one: &Objection| format!("{}: {} ({})", one.rule.code(), one.measured, one.rule);
+    let describe = |one: &Objection| format!("{}: {} ({})", one.rule.code(), one.measured, one.limit);
     removal.objections.iter().map(describe).collect()
 }
 
@@ -302,6 +302,17 @@ fn errors_of_probes_are_passed_on() {
         let topology = read(engine, &pods, &outputs);
         assert_eq!(topology.members[0].role, Known::unknown("no response within 5s"), "{}", engine.name);
     }
+}
+
+#[test]
+fn a_member_has_only_the_obstacle_of_the_probe_for_its_role() {
+    let failed =
+        |id: &str, obstacle| ProbeOutput { obstacle, ..probe_result("db-0", id, Answer::Failed("no".to_owned())) };
+    let obstacle =
+        |outputs: &[ProbeOutput]| read(&patroni::ENGINE, &[pod("db-0")], outputs).members[0].obstacle.clone();
+    let forbidden = || Some(Obstacle::Forbidden);
+    assert_eq!(obstacle(&[failed("patroni", None), failed("postgres", forbidden())]), forbidden());
+    assert_eq!(obstacle(&[failed("patroni", forbidden()), failed("postgres", None)]), None);
 }
 
 #[test]

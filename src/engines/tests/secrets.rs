@@ -17,7 +17,7 @@ fn no_value_of_a_member_becomes_part_of_a_statement() {
     let (mut refused, in_json) = (0, serde_json::to_string(MARKER).unwrap());
     for scene in SCENES.iter() {
         // Only the values that are in a plan can matter, so each of them is replaced, everywhere.
-        let operations = |plans: Vec<crate::plan::Plan>| -> Vec<crate::plan::Operation> {
+        let operations = |plans: Vec<crate::plan::Plan>| -> Vec<Operation> {
             let steps = plans
                 .iter()
                 .flat_map(|plan| &plan.steps)

@@ -8,10 +8,11 @@ mod removal;
 mod tests;
 mod universe;
 
+use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::peers::{self, Peer};
 use crate::engine::script::single_probe;
-use crate::engine::{Engine, RemovalMethod, Resync};
+use crate::engine::{Engine, RemovalMethod, Resync, probed};
 use crate::model::{Objection, Part, PartCopy, Pod, ProbeOutput, Rule, Topology, Workload};
 use crate::phrase::{count, few};
 use universe::{ListedServer, Universe};
@@ -43,7 +44,8 @@ pub(super) const ENGINE: Engine = Engine {
     recognition: &FINGERPRINT,
     probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read,
-    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    removal: RemovalMethod::Steps(removal::removal),
+    conditions: &[judge::<WithId<removal::ServerState>>],
     leader_transfer_hint: Some(
         "each tablet has its own leader, and so have the masters: `yb-admin master_leader_stepdown` moves the \
               leader of the masters, `yb-admin change_leader_blacklist ADD HOST:9100` moves the tablet leaders off a \
@@ -56,9 +58,10 @@ pub(super) const ENGINE: Engine = Engine {
 };
 
 fn read(_: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let mut topology = peers::topology(pods, |pod| peer(pod, &Universe::read(outputs, pod)?));
+    let probed_pods = probed::parse(pods, outputs, Universe::read);
+    let mut topology = peers::topology(&probed_pods, |probed| peer(probed.pod, probed.answer()?));
     topology.objections.extend(peers::unresponsive_peers(&topology.members, outputs));
-    topology.cluster = pods.iter().find_map(|pod| Some(summary(&Universe::read(outputs, pod).ok()?)));
+    topology.cluster = probed_pods.servers().next().map(summary);
     topology
 }
 

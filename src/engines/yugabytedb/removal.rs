@@ -1,15 +1,18 @@
 //! Removes a tablet server: blacklists it, so that its tablets move to other servers first. Masters cannot be removed.
 
+use serde::{Deserialize, Serialize};
+
 use super::universe::{ListedServer, Universe};
 use super::{SCRIPT, belongs_to};
+use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Parameter::{OneOf, Word};
 use crate::engine::operation::operations;
-use crate::engine::removal::{current_objections, holds_if, last_pod, none_remaining};
+use crate::engine::removal::{ClusterAdmin, current_objections, holds_if, last_pod, none_remaining, observed_undo};
 use crate::engine::script::change_argv;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{ContainerName, Known, Objection, Pod, Rule, Verdict};
+use crate::model::{Known, Objection, Pod, Rule, Verdict};
 use crate::phrase::count;
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, Step, Timeout, Undo};
 
 /// Moving the tablets of a large server takes hours.
 const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
@@ -24,7 +27,7 @@ operations! {
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let refused = |objection| Removal { objections: vec![objection], ..Removal::default() };
+    let refused = |objection| Removal::refused(vec![objection]);
     let unknown = |why: &str| request.refuse_unknown(why, "the state of the universe must be known");
     let Some(pod) = answers.pods.iter().find(|pod| pod.meta.name == request.name.0) else {
         return unknown("pod not found");
@@ -43,15 +46,12 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let Some(own) = servers.iter().find(|row| belongs_to(row, pod)) else { return unknown("no master lists it") };
     let mut objections = objections(answers, request, &universe, own);
     objections.extend(last_pod(request));
-    let Some((pod_ref, container)) = request.any_remaining_pod() else {
-        return Removal { objections, ..Removal::default() };
-    };
-    let admin = ClusterAdmin { pod: pod_ref, container, server: own.address, name: request.name.as_str() };
+    let Some(admin) = request.admin(own.address) else { return Removal::refused(objections) };
     Removal {
         objections,
-        before: vec![admin.drain()],
-        still_empty: Some(admin.is_empty()),
-        after: vec![admin.clear_blacklist()],
+        before: vec![request.when_safe(drain(&admin))],
+        still_empty: Some(is_empty(&admin)),
+        after: vec![clear_blacklist(&admin)],
         bytes_to_move: Some(Known::or_unknown(own.bytes, "the amount of data on the server is unknown")),
         drains_data: true,
         ..Removal::default()
@@ -98,90 +98,70 @@ fn objections(
     found
 }
 
-/// Sends changes through a remaining server.
-struct ClusterAdmin<'a> {
-    pod: ObjectRef,
-    container: ContainerName,
-    server: &'a str,
-    name: &'a str,
+fn is_empty(admin: &ClusterAdmin<'_>) -> Check {
+    admin.check(ServerState::Empty, "has no tablets")
 }
 
-impl ClusterAdmin<'_> {
-    fn check(&self, code: &str, description: &str) -> Check {
-        let params = [("pod", self.name), ("server", self.server)];
-        Check::Engine(EngineCheck::new(code, &params, format!("{} {description}", self.name)))
-    }
+/// The effect that removes the server from the blacklist, and its result.
+fn unlist(admin: &ClusterAdmin<'_>) -> (Effect, Check) {
+    let description = format!("remove {} from the blacklist", admin.name);
+    let effect = admin.via.command(description, CHANGE_BLACKLIST.with(&["REMOVE", &admin.id]));
+    (effect, admin.check(ServerState::NotBlacklisted, "is no longer blacklisted"))
+}
 
-    fn is_empty(&self) -> Check {
-        self.check("empty", "has no tablets")
-    }
-
-    fn blacklist(&self, action: &str, description: String) -> Effect {
-        Effect::Command {
-            pod: self.pod.clone(),
-            container: self.container.clone(),
-            description,
-            operation: CHANGE_BLACKLIST.with(&[action, self.server]),
-        }
-    }
-
-    /// Blacklists the server, so that its tablets move to other servers.
-    fn drain(&self) -> Step {
-        let (blacklisted, not_blacklisted) =
-            (self.check("blacklisted", "is blacklisted"), self.check("not-blacklisted", "is no longer blacklisted"));
-        Step {
-            when: When::Always,
-            requires: vec![Check::SafeToRemove { pod: self.name.into() }],
-            effect: self
-                .blacklist("ADD", format!("move the tablets of {} to other servers (change_blacklist)", self.name)),
-            applied_when: AppliedWhen::Observed(blacklisted),
-            ensures: vec![self.is_empty()],
-            undo: Undo::by(
-                self.blacklist("REMOVE", format!("remove {} from the blacklist", self.name)),
-                AppliedWhen::Observed(not_blacklisted.clone()),
-                vec![not_blacklisted],
-            ),
-            timeout: DRAIN_TIMEOUT,
-        }
-    }
-
-    /// Removes it from the blacklist once it is dead: a new server with its address would otherwise get no tablets.
-    fn clear_blacklist(&self) -> Step {
-        let not_blacklisted = self.check("not-blacklisted", "is no longer blacklisted");
-        Step {
-            when: When::Always,
-            requires: vec![self.check("dead", "is dead according to the masters")],
-            effect: self.blacklist("REMOVE", format!("remove {} from the blacklist", self.name)),
-            applied_when: AppliedWhen::Observed(not_blacklisted.clone()),
-            ensures: vec![not_blacklisted],
-            undo: Undo::NotNeeded { why: "it is only needed for the removal".to_owned() },
-            timeout: SETTING_TIMEOUT,
-        }
+/// Blacklists the server, so that its tablets move to other servers.
+fn drain(admin: &ClusterAdmin<'_>) -> Step {
+    let description = format!("move the tablets of {} to other servers (change_blacklist)", admin.name);
+    let effect = admin.via.command(description, CHANGE_BLACKLIST.with(&["ADD", &admin.id]));
+    let (unlist, is_unlisted) = unlist(admin);
+    Step {
+        applied_when: AppliedWhen::Observed(admin.check(ServerState::Blacklisted, "is blacklisted")),
+        ..Step::observed(effect, is_empty(admin), observed_undo(unlist, is_unlisted), DRAIN_TIMEOUT)
     }
 }
 
-/// Evaluates the checks of a removal. Missing information counts as "not yet".
-pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-    let server = check.param("server");
-    let mut universes = answers.pods.iter().filter_map(|pod| Universe::read(answers.outputs, pod).ok());
-    let verdict = match check.code.as_str() {
-        "blacklisted" | "not-blacklisted" => universes.find_map(|universe| universe.blacklist.ok()).map(|blacklist| {
-            let is_listed = blacklist.iter().any(|address| address == server);
-            holds_if(is_listed == (check.code == "blacklisted"), || {
-                format!("the blacklist entry of {server} has not changed yet")
-            })
-        }),
-        // Counted by the server itself: after a change of the master leader, the reported progress is 100% too early.
-        "empty" => {
-            let own = answers.pods.iter().find(|pod| pod.meta.name == check.param("pod"));
-            own.and_then(|pod| Universe::read(answers.outputs, pod).ok()?.tablets.ok())
-                .map(|remaining| none_remaining(remaining, "tablet", &format!("still on {}", check.param("pod"))))
-        }
-        "dead" => universes.find_map(|universe| universe.servers.ok()).map(|servers| {
-            let alive = servers.iter().any(|row| row.address == server && row.is_alive());
-            holds_if(!alive, || format!("the masters still report {server} as alive"))
-        }),
-        other => return Verdict::broken(format!("YugabyteDB has no check named {other}")),
-    };
-    verdict.unwrap_or_else(|| Verdict::unknown("the masters do not report it"))
+/// Removes it from the blacklist once it is dead: a new server with its address would otherwise get no tablets.
+fn clear_blacklist(admin: &ClusterAdmin<'_>) -> Step {
+    let (unlist, is_unlisted) = unlist(admin);
+    let undo = Undo::NotNeeded { why: "it is only needed for the removal".to_owned() };
+    Step {
+        requires: vec![admin.check(ServerState::Dead, "is dead according to the masters")],
+        ..Step::observed(unlist, is_unlisted, undo, SETTING_TIMEOUT)
+    }
+}
+
+/// The checks of a removal. The ID is the address of the server.
+#[derive(PartialEq, Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(super) enum ServerState {
+    Blacklisted,
+    NotBlacklisted,
+    Empty,
+    Dead,
+}
+
+impl Condition for WithId<ServerState> {
+    fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        let (server, probed_pods) = (&self.id, answers.parse(Universe::read));
+        let mut universes = probed_pods.servers();
+        let verdict = match self.condition {
+            ServerState::Blacklisted | ServerState::NotBlacklisted => {
+                universes.find_map(|universe| universe.blacklist.as_ref().ok()).map(|blacklist| {
+                    holds_if(blacklist.contains(server) == (self.condition == ServerState::Blacklisted), || {
+                        format!("the blacklist entry of {server} has not changed yet")
+                    })
+                })
+            }
+            // Counted by the server itself: after a change of the master leader, the reported progress is 100% too early.
+            ServerState::Empty => {
+                let tablets = probed_pods.answer_of(pod).and_then(|universe| universe.tablets.clone());
+                tablets.ok().map(|remaining| none_remaining(remaining, "tablet", &format!("still on {pod}")))
+            }
+            ServerState::Dead => universes.find_map(|universe| universe.servers.as_ref().ok()).map(|servers| {
+                let alive = servers.iter().any(|row| row.address == server && row.is_alive());
+                holds_if(!alive, || format!("the masters still report {server} as alive"))
+            }),
+        };
+        verdict.unwrap_or_else(|| Verdict::unknown("the masters do not report it"))
+    }
 }

@@ -133,7 +133,7 @@ fn remaining_tablets_are_counted_by_the_server_itself() {
     let judge = |code: &str, outputs: &[ProbeOutput]| {
         let topology = read(&ENGINE, &pods, outputs);
         let (pods, outputs): (Vec<_>, Vec<_>) = (pods.iter().collect(), outputs.iter().collect());
-        let check = EngineCheck::new(code, &[("pod", "yb-tserver-2"), ("server", "10.60.3.21:9100")], "");
+        let check = EngineCheck::new(code, &[("pod", "yb-tserver-2"), ("id", "10.60.3.21:9100")], "");
         ENGINE.judge(&check, &ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology })
     };
     assert_eq!(judge("blacklisted", &outputs), Verdict::Holds);

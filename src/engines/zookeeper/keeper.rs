@@ -3,7 +3,7 @@
 //! Never tested against a real server: the responses in its tests were written from its documentation and source code.
 
 use super::server::ID;
-use super::topology::topology;
+use super::topology::{read_pods, topology};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::removal::with_other_server;
 use crate::engine::script::single_probe;
@@ -64,7 +64,7 @@ const SERVER_PORTS: [u16; 2] = [8123, 9000];
 /// Keeper may run inside or beside a ClickHouse server, whose tables this engine does not query.
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let why = "the pod also runs a ClickHouse server, whose tables `--engine clickhouse` checks";
-    with_other_server(topology(workload, pods, outputs), workload, &SERVER_PORTS, why)
+    with_other_server(topology(workload, &read_pods(pods, outputs)), workload, &SERVER_PORTS, why)
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ mod tests;
 
 pub(super) use keeper::KEEPER;
 
+use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::{AdditionMethod, Engine, FixedSettings, RemovalMethod, Resync};
 
@@ -46,7 +47,8 @@ pub(super) const ENGINE: Engine = Engine {
     recognition: &FINGERPRINT,
     probes: |_, _, container| vec![server::probe(container)],
     read: topology::read,
-    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    removal: RemovalMethod::Steps(removal::removal),
+    conditions: &[judge::<WithId<removal::ServerState>>],
     leader_transfer_hint: Some(
         "to change the leader anyway, delete the leader's pod: the other servers elect a new one",
     ),

@@ -108,12 +108,12 @@ fn plan_removal(scene: &str) -> Removal {
 #[test]
 fn a_server_is_removed_and_added_again_by_reconfiguration() {
     let removal = plan_removal("healthy");
-    let too_small = "quorum: 2 members would remain (at least 3 members must remain to survive the loss of one)";
+    let too_small = "tolerance: 2 members would remain (at least 3 members must remain to survive the loss of one)";
     assert_eq!(objection_texts(&removal), [too_small]);
     let [step] = removal.before.as_slice() else { panic!("one step") };
     let command = |effect: &Effect| {
         let Effect::Poll { pod, operation, .. } = effect else { panic!("{effect}") };
-        let argv = crate::engine::argv(operation).unwrap();
+        let argv = crate::engines::argv(operation).unwrap();
         (pod.name.clone(), argv[4..].join(" "))
     };
     assert_eq!(command(&step.effect), ("zk-0".to_owned(), "reconfig -remove 3".to_owned()));
@@ -140,7 +140,7 @@ fn without_dynamic_reconfiguration_no_server_is_removed() {
 #[test]
 fn the_last_two_voters_are_not_removed() {
     let removal = removal(&ENGINE, &THREE.map(pod), &answers("healthy", &THREE), "zk-2", &["zk-0"]);
-    assert!(objection_texts(&removal).iter().any(|message| message.starts_with("quorumKept: 1 voter would remain")));
+    assert!(objection_texts(&removal).iter().any(|message| message.starts_with("tolerance: 1 voter would remain")));
 }
 
 #[test]

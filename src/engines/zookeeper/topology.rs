@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::server::{Server, host, is_voter};
 use crate::engine::addition::separate_cluster;
 use crate::engine::answer::common_value;
+use crate::engine::probed;
 use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember};
 use crate::model::{Known, Pod, PodName, ProbeOutput, Rule, Sessions, Topology, Workload};
 
@@ -16,31 +17,24 @@ const ROLE_NAMES: RoleNames = RoleNames {
     unlisted_hint: "it follows without a vote and does not count for the quorum; `reconfig -add` adds it",
 };
 
-/// A pod and the output of its server.
-pub(super) struct ProbedPod<'a> {
-    pub(super) pod: &'a Pod,
-    /// The server, or why it is unknown.
-    pub(super) server: Result<Server, String>,
-}
+/// A pod and the state of its server.
+pub(super) type ProbedPod<'a> = probed::ProbedPod<'a, Server>;
+pub(super) type ProbedPods<'a> = probed::ProbedPods<'a, Server>;
 
-impl<'a> ProbedPod<'a> {
-    /// Parses the output of all pods.
-    pub(super) fn all(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> Vec<Self> {
-        pods.iter().map(|pod| Self { pod, server: Server::read(outputs, pod) }).collect()
-    }
+pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> ProbedPods<'a> {
+    probed::parse(pods, outputs, Server::read)
 }
 
 /// Determines the voting members from the configuration of the leader, otherwise of a follower, otherwise of any server.
-pub(super) fn voting_group<'a>(probed_pods: &[ProbedPod<'a>]) -> VotingGroup<'a> {
-    let mut by_freshness: Vec<&Server> = probed_pods.iter().filter_map(|probed| probed.server.as_ref().ok()).collect();
+pub(super) fn voting_group<'a>(probed_pods: &ProbedPods<'a>) -> VotingGroup<'a> {
+    let mut by_freshness: Vec<&Server> = probed_pods.servers().collect();
     by_freshness.sort_by_key(|server| {
         (server.role != RaftRole::Leader, server.role == RaftRole::NoLeader, is_separate(server, probed_pods))
     });
-    let probe_error =
-        probed_pods.iter().find_map(|probed| probed.server.as_ref().err()).map_or("no pods", String::as_str);
+    let probe_error = probed_pods.first_error().unwrap_or("no pods");
     let report = |probed: &ProbedPod<'a>| MemberReport {
         pod: probed.pod,
-        id: probed.server.as_ref().ok().and_then(|server| server.id.clone()),
+        id: probed.server().and_then(|server| server.id.clone()),
         role: probed.server.as_ref().map(|server| server.role).map_err(Clone::clone),
     };
     let members = match by_freshness.first().map(|server| &server.listed) {
@@ -52,16 +46,16 @@ pub(super) fn voting_group<'a>(probed_pods: &[ProbedPod<'a>]) -> VotingGroup<'a>
 }
 
 /// Whether a server is the leader of only itself, while the others are configured as an ensemble.
-fn is_separate(server: &Server, probed_pods: &[ProbedPod<'_>]) -> bool {
+fn is_separate(server: &Server, probed_pods: &ProbedPods<'_>) -> bool {
     let size = |server: &Server| server.listed.as_ref().map(BTreeMap::len).ok();
-    let mut others = probed_pods.iter().filter_map(|probed| size(probed.server.as_ref().ok()?));
+    let mut others = probed_pods.iter().filter_map(|probed| size(probed.server()?));
     server.role == RaftRole::Leader && size(server).is_some_and(|own| own <= 1) && others.any(|size| size > 1)
 }
 
 /// Returns why a follower that the configuration files do not list may still vote.
-pub(super) fn hidden_vote(probed_pods: &[ProbedPod<'_>], pod: &PodName) -> Option<&'static str> {
+pub(super) fn hidden_vote(probed_pods: &ProbedPods<'_>, pod: &PodName) -> Option<&'static str> {
     let probed = probed_pods.iter().find(|probed| probed.pod.name() == *pod)?;
-    let (server, group) = (probed.server.as_ref().ok()?, voting_group(probed_pods));
+    let (server, group) = (probed.server()?, voting_group(probed_pods));
     let is_unlisted = group.members.value().is_some() && group.member_of(probed.pod).is_none();
     (is_unlisted && server.role == RaftRole::Follower && !server.reconfig_enabled)
         .then_some("it still follows the leader: a changed server list applies only after all servers have restarted")
@@ -69,7 +63,8 @@ pub(super) fn hidden_vote(probed_pods: &[ProbedPod<'_>], pod: &PodName) -> Optio
 
 /// The topology of ZooKeeper, whose server list is read from files.
 pub(super) fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let (probed_pods, mut topology) = (ProbedPod::all(pods, outputs), topology(workload, pods, outputs));
+    let probed_pods = read_pods(pods, outputs);
+    let mut topology = topology(workload, &probed_pods);
     topology.objections.extend(pods.iter().filter_map(|pod| {
         let why = Known::unknown(hidden_vote(&probed_pods, &pod.name())?);
         Some(Rule::Quorum.for_now(why).about(pod.name()))
@@ -87,19 +82,17 @@ fn voting_member((id, address): (&String, &String)) -> VotingMember {
     }
 }
 
-pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let probed_pods = ProbedPod::all(pods, outputs);
-    let servers = || probed_pods.iter().filter_map(|probed| probed.server.as_ref().ok());
-    let probe_error = match servers().next() {
+pub(super) fn topology(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Topology {
+    let probe_error = match probed_pods.servers().next() {
         Some(_) => Some("servers do not report it without a quorum"),
-        None => probed_pods.iter().find_map(|probed| probed.server.as_ref().err()).map(String::as_str),
+        None => probed_pods.first_error(),
     };
-    let version = common_value(servers().filter_map(|server| server.version.as_deref()), probe_error);
-    let mut topology = voting_group(&probed_pods).topology(workload, version);
-    for (member, probed) in topology.members.iter_mut().zip(&probed_pods) {
+    let version = common_value(probed_pods.servers().filter_map(|server| server.version.as_deref()), probe_error);
+    let mut topology = voting_group(probed_pods).topology(workload, version);
+    for (member, probed) in topology.members.iter_mut().zip(probed_pods) {
         if let Ok(server) = &probed.server {
             let evidence = "its server list has no other server";
-            let is_separate = is_separate(server, &probed_pods);
+            let is_separate = is_separate(server, probed_pods);
             topology.findings.extend(is_separate.then(|| separate_cluster(&super::ENGINE, &member.pod, evidence)));
             member.position.clone_from(&server.zxid);
             let sessions = server.clients.map(|unclassified| Sessions { unclassified, ..Sessions::default() });
@@ -107,6 +100,6 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
         }
     }
     // The summary would count such a server as a voter.
-    topology.cluster.take_if(|_| servers().any(|server| is_separate(server, &probed_pods)));
+    topology.cluster.take_if(|_| probed_pods.servers().any(|server| is_separate(server, probed_pods)));
     topology
 }

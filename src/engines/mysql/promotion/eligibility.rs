@@ -1,26 +1,28 @@
 //! Whether a replica can become the primary, and the notes of a switchover.
 
 use super::{Switchover, semi_sync_settings};
+use crate::engine::replication::check_dns_name;
 use crate::engine::{MemberServer, PromotionRequest};
 use crate::engines::mysql::channel::Channel;
 use crate::engines::mysql::findings::errant_transactions;
 use crate::engines::mysql::history::Gtids;
-use crate::engines::mysql::probed_pod::{ProbedPod, source};
+use crate::engines::mysql::probed_pod::{ProbedPods, source};
 use crate::engines::mysql::server::Server;
 use crate::model::{Objection, Rule};
 use crate::phrase::few;
 
 /// Returns all objections against the candidate.
 pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let mut objections = check_gtids(members(switchover));
+    let mut objections = check_gtids(switchover.members());
     objections.extend(check_replication(switchover));
     objections.extend(
-        members(switchover)
-            .filter_map(|(member, server)| check_no_errant_transactions(member, server, &switchover.primary)),
+        switchover
+            .members()
+            .filter_map(|(member, server)| check_no_errant_transactions(member, server, switchover.primary)),
     );
-    objections.extend(check_promotable(switchover.request, &switchover.candidate, &switchover.siblings));
-    objections.extend(check_versions(&switchover.candidate, members(switchover)));
-    objections.extend(check_filters(switchover.from, &switchover.primary));
+    objections.extend(check_promotable(switchover.request, switchover.candidate, &switchover.siblings));
+    objections.extend(check_versions(switchover.candidate, switchover.members()));
+    objections.extend(check_filters(switchover.from, switchover.primary));
     objections.extend(check_events(switchover));
     objections.extend(switchover.primary.ignores_persisted_variables().then(|| {
         let measured = format!("persisted_globals_load is off on {}", switchover.from.pod.name);
@@ -31,12 +33,6 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     }));
     objections.extend(semi_sync_settings::objections(switchover));
     objections
-}
-
-/// Returns all members with their servers.
-fn members<'c>(switchover: &'c Switchover<'_>) -> impl Iterator<Item = (&'c MemberServer, &'c Server)> + Clone {
-    let two = [(switchover.from, &switchover.primary), (&switchover.request.candidate, &switchover.candidate)];
-    two.into_iter().chain(switchover.siblings.iter().map(|(member, server)| (*member, server)))
 }
 
 /// GTIDs are required everywhere: a position in the old primary's binary log is not valid in the binary log of another server.
@@ -57,17 +53,16 @@ pub(super) fn check_gtids<'c>(members: impl Iterator<Item = (&'c MemberServer, &
 }
 
 /// Returns the member that a channel replicates from, or the host if it is not a member.
-pub(super) fn source_of(probed_pods: &[ProbedPod<'_>], channel: &Channel) -> String {
+pub(super) fn source_of(probed_pods: &ProbedPods<'_>, channel: &Channel) -> String {
     source(probed_pods, channel).map_or_else(|| channel.host.clone(), |source| source.name().to_owned())
 }
 
 /// The primary must be the only source of every replica, and replication must be running.
 fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
     let mut objections = Vec::new();
-    let replicas = || members(switchover).filter(|(member, _)| member.pod.name != switchover.from.pod.name);
-    for (member, server) in replicas() {
+    for (member, server) in switchover.replicas() {
         let name = &member.pod.name;
-        let from = |channel| source_of(&switchover.probed_pods, channel);
+        let from = |channel| source_of(switchover.probed_pods, channel);
         match server.channels.as_slice() {
             [channel] if from(channel) != switchover.from.pod.name => {
                 let measured =
@@ -154,15 +149,11 @@ fn check_events(switchover: &Switchover<'_>) -> Option<Objection> {
 pub(super) fn check_promotable(
     request: &PromotionRequest<'_>,
     candidate: &Server,
-    siblings: &[(&MemberServer, Server)],
+    siblings: &[(&MemberServer, &Server)],
 ) -> Vec<Objection> {
     let name = &request.candidate.pod.name;
     let mut objections = Vec::from_iter(check_filters(&request.candidate, candidate));
-    if request.candidate.host.is_none() {
-        let measured = format!("{name} has no DNS name in the governing Service");
-        objections
-            .push(Rule::Clients.permanent(measured).limit("the other members need a stable DNS name to connect to it"));
-    }
+    objections.extend(check_dns_name(&request.candidate));
     let logs_updates = candidate.is_on("log_replica_updates") || candidate.is_on("log_slave_updates");
     if !candidate.is_on("log_bin") || !logs_updates {
         let measured = format!("{name} does not log received transactions (log_bin, log_replica_updates)");

@@ -11,11 +11,11 @@
 //!          from the new primary unless it has unreplicated transactions
 //! ```
 
-use super::{eligibility, read_pods, semi_sync_settings, server_state, steps};
+use super::{Failover, eligibility, semi_sync_settings, steps};
+use crate::engine::replication::not_most_advanced;
 use crate::engine::script::probe_argv;
 use crate::engine::{
     DataLoss, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect, Rejoin,
-    answer,
 };
 use crate::engines::mysql::channel::Channel;
 use crate::engines::mysql::server::Server;
@@ -29,37 +29,14 @@ const DATA_LOSS_PROBE: &str = "mysql-remains";
 /// Timeout for starting a helper pod and writing one small file.
 const HELPER_POD_TIMEOUT: Timeout = Timeout::seconds(300);
 
-/// The remaining members.
-struct Failover<'a> {
-    request: &'a PromotionRequest<'a>,
-    failed_primary: &'a FailedPrimary,
-    candidate: Server,
-    siblings: Vec<(&'a MemberServer, Server)>,
-}
-
-/// Returns the objections and steps for promoting a replica without its primary.
-pub(super) fn promotion(
-    answers: &ProbeAnswers<'_>,
-    request: &PromotionRequest<'_>,
-    failed: &FailedPrimary,
-) -> Promotion {
-    let failover = match Failover::new(answers, request, failed) {
-        Ok(failover) => failover,
-        Err(objection) => return Promotion { objections: vec![objection], ..Promotion::default() },
-    };
-    if let Some(promotion) = failover.refuse_group_replication() {
-        return promotion;
-    }
-    Promotion::unless_refused(failover.objections(answers), || failover.promotion(answers))
-}
-
 /// Builds the probe for unreplicated transactions. It runs in the failed primary's container.
 pub(in crate::engines::mysql) fn measure_data_loss(
     answers: &ProbeAnswers<'_>,
     request: &PromotionRequest<'_>,
 ) -> Option<Probe> {
     let OldPrimary::Failed(FailedPrimary { server: Some(member), .. }) = &request.old_primary else { return None };
-    let candidate = server_state(answers, &request.candidate).ok()?;
+    let probed_pods = answers.parse(Server::read);
+    let candidate = probed_pods.answer_of(&request.candidate.pod.name).ok()?;
     let (file, _) = candidate.logs.last()?;
     let (name, _) = file.rsplit_once('.')?;
     let candidate_gtids = candidate.received_and_executed_gtids()?.to_string();
@@ -75,34 +52,9 @@ pub(in crate::engines::mysql) fn measure_data_loss(
     })
 }
 
-impl<'a> Failover<'a> {
-    fn new(
-        answers: &ProbeAnswers<'_>,
-        request: &'a PromotionRequest<'a>,
-        failed: &'a FailedPrimary,
-    ) -> Result<Self, Objection> {
-        let read = |member: &MemberServer| {
-            server_state(answers, member).map_err(|why| {
-                let measured = format!("{} does not respond: {why}", member.pod.name);
-                Rule::Unresponsive.unknown(measured).limit("all remaining members must respond")
-            })
-        };
-        let candidate = read(&request.candidate)?;
-        let siblings = request.siblings.iter().map(|member| Ok((member, read(member)?))).collect::<Result<_, _>>()?;
-        Ok(Self { request, failed_primary: failed, candidate, siblings })
-    }
-
-    fn candidate_name(&self) -> &str {
-        &self.request.candidate.pod.name
-    }
-
-    fn members(&self) -> impl Iterator<Item = (&MemberServer, &Server)> + Clone {
-        let siblings = self.siblings.iter().map(|(member, server)| (*member, server));
-        std::iter::once((&self.request.candidate, &self.candidate)).chain(siblings)
-    }
-
+impl Failover<'_> {
     /// Refuses for Group Replication, which elects its primary itself.
-    fn refuse_group_replication(&self) -> Option<Promotion> {
+    pub(super) fn refuse_group_replication(&self) -> Option<Promotion> {
         self.candidate.is_group_member().then(|| {
             Promotion::none(
                 "Group Replication elects a new primary by itself as long as a majority of members is online",
@@ -114,15 +66,15 @@ impl<'a> Failover<'a> {
         })
     }
 
-    fn objections(&self, answers: &ProbeAnswers<'_>) -> Vec<Objection> {
+    pub(super) fn objections(&self) -> Vec<Objection> {
         let mut objections = eligibility::check_gtids(self.members());
         objections.extend(self.rejoin_objection());
-        objections.extend(self.check_replication(answers));
+        objections.extend(self.check_replication());
         if objections.iter().all(|objection| objection.can_be_overridden() && objection.rule != Rule::Diverged) {
             objections.extend(self.check_most_advanced());
         }
-        objections.extend(eligibility::check_promotable(self.request, &self.candidate, &self.siblings));
-        objections.extend(eligibility::check_versions(&self.candidate, self.members()));
+        objections.extend(eligibility::check_promotable(self.request, self.candidate, &self.siblings));
+        objections.extend(eligibility::check_versions(self.candidate, self.members()));
         objections
     }
 
@@ -152,12 +104,11 @@ impl<'a> Failover<'a> {
 
     /// Every replica must replicate from the failed primary, or from one that does: an interrupted switchover leaves such a chain.
     /// Replicas must apply transactions and be read-only.
-    fn check_replication(&self, answers: &ProbeAnswers<'_>) -> Vec<Objection> {
-        let probed_pods = read_pods(answers.pods, answers.outputs);
+    fn check_replication(&self) -> Vec<Objection> {
         let (namespace, from) = (&self.request.workload.meta.namespace, self.failed_primary.pod.as_str());
         // The failed primary may have no pod.
         let is_direct = |channel: &Channel| {
-            eligibility::source_of(&probed_pods, channel) == from || is_at(namespace, from, None, &channel.host)
+            eligibility::source_of(self.probed_pods, channel) == from || is_at(namespace, from, None, &channel.host)
         };
         let direct = self.members().filter(|(_, server)| server.channels.iter().any(is_direct));
         let mut objections = Vec::new();
@@ -181,7 +132,7 @@ impl<'a> Failover<'a> {
                 );
                 continue;
             };
-            let source = eligibility::source_of(&probed_pods, channel);
+            let source = eligibility::source_of(self.probed_pods, channel);
             if !is_direct(channel) && !direct.clone().any(|(member, _)| member.pod.name == source) {
                 let measured = format!("{name} replicates from {source}, not from {}", self.failed_primary.pod);
                 objections.push(
@@ -222,18 +173,15 @@ impl<'a> Failover<'a> {
                 return Some(Rule::NotRead.unknown(measured));
             };
             (!missing.is_empty()).then(|| {
-                Rule::Lag
-                    .permanent(format!("{other} has transactions that {name} does not have: {missing}"))
-                    .limit("the most advanced replica must be promoted")
-                    .hint(format!("use --to {other}"))
+                not_most_advanced(other, format!("{other} has transactions that {name} does not have: {missing}"))
             })
         });
         others.collect()
     }
 
-    fn promotion(&self, answers: &ProbeAnswers<'_>) -> Promotion {
+    pub(super) fn promotion(&self) -> Promotion {
         let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
-        let loss = self.data_loss(answers);
+        let loss = self.data_loss();
         let unreplicated = loss.transactions.value().copied().filter(|number| *number > 0);
         // The promotion deletes the candidate's replication credentials.
         let read_credentials = self
@@ -241,7 +189,7 @@ impl<'a> Failover<'a> {
             .first()
             .map_or_else(|| steps::saved_credentials(to), |(member, _)| steps::credentials(member));
         let replicate =
-            unreplicated.is_none().then(|| steps::rejoin(self.failed_primary, read_credentials, to, &self.candidate));
+            unreplicated.is_none().then(|| steps::rejoin(self.failed_primary, read_credentials, to, self.candidate));
         let saves_credentials = replicate.is_some() && self.siblings.is_empty();
         let name = &to.pod.name;
         let rejoin_note = match unreplicated {
@@ -256,26 +204,26 @@ impl<'a> Failover<'a> {
         };
         let credentials_note =
             || format!("the replication credentials of {name} are saved in its data directory until {from} rejoins");
-        let semi_sync_note = semi_sync_settings::failover_note(name, &self.candidate, &self.siblings);
+        let semi_sync_note = semi_sync_settings::failover_note(name, self.candidate, &self.siblings);
+        let privileged_note = self.candidate.is_mariadb().then(|| {
+            format!("read_only does not apply to privileged users: if they reach {from} again, {name} does not get their writes")
+        });
+        let events_note = self.candidate.events.as_ref().map(|events| {
+            format!("enable the scheduled events on {name} afterwards, and disable them on {from}: {events}")
+        });
         Promotion {
             summary: describe_data_loss(from, name, &loss),
-            notes: [rejoin_note]
-                .into_iter()
-                .chain(semi_sync_note) .chain(self.candidate.is_mariadb().then(|| format!("read_only does not apply to privileged users: if they reach {from} again, {name} does not get their writes")))
-                .chain(self.candidate.events.iter().map(|events| {
-                    format!("enable the scheduled events on {name} afterwards, and disable them on {from}: {events}")
-                }))
-                .collect(),
+            notes: [Some(rejoin_note), semi_sync_note, privileged_note, events_note].into_iter().flatten().collect(),
             interim_notes: Vec::from_iter(saves_credentials.then(credentials_note)),
             before: saves_credentials.then(|| steps::save_credentials(to, from)).into_iter().collect(),
-            promote: vec![steps::promote_without_primary(to, &self.candidate, from)],
-            after: self.siblings.iter().map(|(member, _)| steps::replicate_from(member, to, &self.candidate)).collect(),
+            promote: vec![steps::promote_without_primary(to, self.candidate, from)],
+            after: self.siblings.iter().map(|(member, _)| steps::replicate_from(member, to, self.candidate)).collect(),
             loss: Some(loss),
             redirect: Redirect::AfterPromotion,
             rejoin: Some(rejoin(
                 from,
                 to,
-                &self.candidate,
+                self.candidate,
                 replicate.into_iter().chain(saves_credentials.then(|| steps::delete_saved_credentials(to))).collect(),
             )),
             ..Promotion::default()
@@ -283,22 +231,17 @@ impl<'a> Failover<'a> {
     }
 
     /// Returns the unreplicated transactions of the failed primary, as far as they could be measured.
-    fn data_loss(&self, answers: &ProbeAnswers<'_>) -> DataLoss {
-        let pod = answers.pods.iter().find(|pod| pod.meta.name == self.failed_primary.pod.0);
-        let measured = match (&self.failed_primary.server, pod) {
-            (Some(_), Some(pod)) => {
-                answer::stdout_of(answers.outputs, pod, DATA_LOSS_PROBE).and_then(|text| self.count_missing(text))
-            }
-            (None, _) | (_, None) => Err(self.failed_primary.why_unmeasurable()),
+    fn data_loss(&self) -> DataLoss {
+        let number = match self.measured_loss(DATA_LOSS_PROBE).and_then(|text| self.count_missing(text)) {
+            Ok(number) => number,
+            Err(why) => return DataLoss::unknown(why),
         };
-        let (bytes, transactions) = match measured {
-            Ok(0) => (Known::Value(0), Known::Value(0)),
-            Ok(number) => {
-                (Known::unknown(format!("{}, size not measured", transactions(number))), Known::Value(number))
-            }
-            Err(why) => (Known::unknown(why.clone()), Known::Unknown(why)),
+        let bytes = if number == 0 {
+            Known::Value(0)
+        } else {
+            Known::unknown(format!("{}, size not measured", transactions(number)))
         };
-        DataLoss { bytes, transactions, estimate: None }
+        DataLoss { bytes, transactions: Known::Value(number), estimate: None }
     }
 
     /// Counts the transactions in the output of `measure-data-loss.sh` that the candidate does not have.

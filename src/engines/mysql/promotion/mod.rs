@@ -23,72 +23,52 @@ mod steps;
 
 #[cfg(test)]
 mod tests;
-
-use super::probed_pod::ProbedPod;
+use super::semi_sync;
 use super::server::Server;
-use super::{read_pods, semi_sync};
-use crate::engine::promotion::MemberAnswers;
-use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect, SwitchoverPath};
-use crate::model::Objection;
+use crate::engine::replication::{self, Replication};
+use crate::engine::{ProbeAnswers, Promotion, PromotionRequest, Redirect, SwitchoverPath};
 use crate::plan::Step;
-pub(super) use check::judge;
+pub(super) use check::PromotionCheck;
 pub(super) use failover::measure_data_loss;
 pub(super) use repair::repair;
 
 /// Whether Group Replication elects the primary.
 pub(super) fn is_group(answers: &ProbeAnswers<'_>) -> bool {
-    read_pods(answers.pods, answers.outputs).iter().flat_map(|probed| &probed.server).any(Server::is_group_member)
+    answers.parse(Server::read).servers().any(Server::is_group_member)
 }
 
-/// The members of a switchover, with their servers.
-struct Switchover<'a> {
-    request: &'a PromotionRequest<'a>,
-    probed_pods: Vec<ProbedPod<'a>>,
-    from: &'a MemberServer,
-    primary: Server,
-    candidate: Server,
-    siblings: Vec<(&'a MemberServer, Server)>,
+type Switchover<'a> = replication::Switchover<'a, Server>;
+type Failover<'a> = replication::Failover<'a, Server>;
+
+impl Replication for Server {
+    type Details = ();
+
+    fn switchover(switchover: &Switchover<'_>) -> Promotion {
+        if switchover.primary.is_group_member() {
+            return steps::group_switchover(switchover);
+        }
+        let plan = if switchover.can_use_fast_path() { Switchover::fast_path } else { Switchover::safe_path };
+        Promotion::unless_refused(eligibility::objections(switchover), || plan(switchover))
+    }
+
+    fn failover(failover: &Failover<'_>) -> Promotion {
+        let plan = || Promotion::unless_refused(failover.objections(), || failover.promotion());
+        failover.refuse_group_replication().unwrap_or_else(plan)
+    }
 }
 
 /// Returns the objections and steps for promoting a replica.
 pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
-    if let OldPrimary::Failed(failed) = &request.old_primary {
-        return failover::promotion(answers, request, failed);
-    }
-    match Switchover::new(answers, request) {
-        Ok(switchover) => switchover.promotion(),
-        Err(objection) => Promotion { objections: vec![objection], ..Promotion::default() },
-    }
+    replication::plan(answers, request, &answers.parse(Server::read))
 }
 
-/// Parses the probe output of a member.
-fn server_state(answers: &ProbeAnswers<'_>, member: &MemberServer) -> Result<Server, String> {
-    let pod = answers.pods.iter().find(|pod| pod.meta.name == member.pod.name).ok_or("no pod")?;
-    Server::read(answers.outputs, pod)
-}
-
-impl<'a> Switchover<'a> {
-    fn new(answers: &ProbeAnswers<'a>, request: &'a PromotionRequest<'a>) -> Result<Self, Objection> {
-        let probed_pods = read_pods(answers.pods, answers.outputs);
-        let MemberAnswers { from, primary, candidate, siblings } =
-            request.read_all(|member| server_state(answers, member))?;
-        Ok(Self { request, probed_pods, from, primary, candidate, siblings })
-    }
-
-    fn promotion(&self) -> Promotion {
-        if self.primary.is_group_member() {
-            return steps::group_switchover(self);
-        }
-        let plan = if self.can_use_fast_path() { Self::fast_path } else { Self::safe_path };
-        Promotion::unless_refused(eligibility::objections(self), || plan(self))
-    }
-
+impl Switchover<'_> {
     /// Semi-synchronous commits would wait for the old primary, so its replication must be verified before the promotion.
     fn can_use_fast_path(&self) -> bool {
         self.request.path != SwitchoverPath::Safe
             && self.candidate.is_on("super_read_only")
             && self.primary.is_on("persisted_globals_load")
-            && [&self.primary, &self.candidate].iter().all(|server| !semi_sync::is_on(semi_sync::source_flag(server)))
+            && [self.primary, self.candidate].iter().all(|server| !semi_sync::is_on(semi_sync::source_flag(server)))
     }
 
     fn fast_path(&self) -> Promotion {

@@ -1,8 +1,9 @@
 //! Repairs asynchronous replication, so that all members replicate from the given primary.
 
-use super::check::{check, has_all_transactions};
+use super::check::has_all_transactions;
 use super::eligibility::{check_filters, check_gtids, check_no_errant_transactions, source_of};
-use super::{failover, read_pods, server_state, steps};
+use super::{PromotionCheck, failover, steps};
+use crate::engine::condition::Condition;
 use crate::engine::{FailedPrimary, MemberServer, ProbeAnswers, Promotion, Rejoin, RepairRequest};
 use crate::engines::mysql::server::Server;
 use crate::model::{Objection, Rule, Verdict};
@@ -11,10 +12,12 @@ use crate::plan::Step;
 /// Returns the steps that are missing; `None` if a member does not respond, and for Group Replication.
 pub(in crate::engines::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &RepairRequest<'_>) -> Option<Promotion> {
     let (to, name) = (&request.primary, request.primary.pod.name.as_str());
-    let (primary, replicas) =
-        request.read_all(|member| server_state(answers, member).ok().filter(|server| !server.is_group_member()))?;
-    let probed_pods = read_pods(answers.pods, answers.outputs);
-    let all = || replicas.iter().map(|(member, server)| (*member, server)).chain([(to, &primary)]);
+    let probed_pods = answers.parse(Server::read);
+    let (primary, replicas) = request.read_all(&probed_pods)?;
+    let all = || replicas.iter().copied().chain([(to, primary)]);
+    if all().any(|(_, server)| server.is_group_member()) {
+        return None;
+    }
     let mut repair = Promotion::default();
     if !primary.is_writable || !primary.channels.is_empty() {
         for (member, server) in all() {
@@ -23,14 +26,12 @@ pub(in crate::engines::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &Re
                 .objections
                 .extend(sources.filter_map(|source| request.check_upstream(answers, member, Some(&source))));
         }
-        if let Verdict::Fails(Objection { measured: why, .. }) =
-            has_all_transactions(name, None, &primary, &probed_pods)
+        if let Verdict::Fails(Objection { measured: why, .. }) = has_all_transactions(name, None, primary, &probed_pods)
         {
             repair.objections.push(Rule::Lag.permanent(why).limit("the member with all transactions must be promoted"));
         }
-        repair.objections.extend(check_filters(to, &primary));
-        let complete =
-            check("all-transactions", &[("pod", name)], format!("{name} has the transactions of all members"));
+        repair.objections.extend(check_filters(to, primary));
+        let complete = PromotionCheck::AllTransactions.of(name, format!("{name} has the transactions of all members"));
         let requires =
             request.replicas.iter().map(|member| steps::fenced(&member.pod.name)).chain([complete]).collect();
         repair.promote.push(Step {
@@ -55,23 +56,22 @@ pub(in crate::engines::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &Re
             ([_], _) => {
                 repair
                     .objections
-                    .extend(check_no_errant_transactions(member, server, &primary).filter(|_| primary.is_writable));
-                repair.after.push(steps::replicate_from(member, to, &primary));
+                    .extend(check_no_errant_transactions(member, server, primary).filter(|_| primary.is_writable));
+                repair.after.push(steps::replicate_from(member, to, primary));
             }
-            ([], _) if primary.is_writable && server.difference(&primary).is_some_and(|own| !own.is_empty()) => {
+            ([], _) if primary.is_writable && server.difference(primary).is_some_and(|own| !own.is_empty()) => {
                 repair.notes.push(format!(
                     "{replica} stays detached until its `rebuild`: it has transactions that {name} does not have"
                 ));
             }
             // An abandoned switchover may have left clients and the read-only default there.
             ([], Some((other, _))) => {
-                repair.after.extend([steps::attach(member, other, to, &primary), steps::disconnect_clients(member)]);
+                repair.after.extend([steps::attach(member, other, to, primary), steps::disconnect_clients(member)]);
             }
             (channels, _) => repair.objections.push(refuse(format!("{replica} has {} sources", channels.len()))),
         }
     }
-    repair.rejoin =
-        request.fenced.map(|fenced| rejoin(fenced, to, &primary, with_credentials.map(|(other, _)| *other)));
+    repair.rejoin = request.fenced.map(|fenced| rejoin(fenced, to, primary, with_credentials.map(|(other, _)| *other)));
     if !repair.promote.is_empty() || !repair.after.is_empty() || repair.rejoin.is_some() {
         repair.objections.extend(check_gtids(all()));
     }

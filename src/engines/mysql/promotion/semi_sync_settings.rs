@@ -12,23 +12,23 @@ pub(super) type Flags = Vec<(&'static str, bool)>;
 
 /// Whether semi-synchronous replication is enabled on the primary, even if it has fallen back to asynchronous.
 pub(super) fn is_enabled(switchover: &Switchover<'_>) -> bool {
-    semi_sync::is_on(semi_sync::source_flag(&switchover.primary))
+    semi_sync::is_on(semi_sync::source_flag(switchover.primary))
 }
 
 /// Returns how many acknowledgements a commit on the candidate needs, and how many replicas would send one.
 fn ack_counts(switchover: &Switchover<'_>) -> (u32, u32) {
-    let old_primary_acks = u32::from(semi_sync::replica_flag(&switchover.primary).is_some());
-    (semi_sync::required_acks(&switchover.candidate), old_primary_acks + count_semi_sync_replicas(&switchover.siblings))
+    let old_primary_acks = u32::from(semi_sync::replica_flag(switchover.primary).is_some());
+    (semi_sync::required_acks(switchover.candidate), old_primary_acks + count_semi_sync_replicas(&switchover.siblings))
 }
 
-fn count_semi_sync_replicas(siblings: &[(&MemberServer, Server)]) -> u32 {
+fn count_semi_sync_replicas(siblings: &[(&MemberServer, &Server)]) -> u32 {
     siblings.iter().map(|(_, server)| u32::from(semi_sync::is_on(semi_sync::replica_flag(server)))).sum()
 }
 
 /// Returns the reasons why commits on the candidate would block, or would not be semi-synchronous.
 pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     let (from, to) = (&switchover.from.pod.name, &switchover.request.candidate.pod.name);
-    let source = semi_sync::source_flag(&switchover.candidate);
+    let source = semi_sync::source_flag(switchover.candidate);
     if !is_enabled(switchover) && !semi_sync::is_on(source) {
         return Vec::new();
     }
@@ -59,7 +59,7 @@ pub(super) fn note(switchover: &Switchover<'_>) -> Option<String> {
 
 /// Returns the variable to enable on the candidate, if it is off and has to be on.
 pub(super) fn candidate_flag(switchover: &Switchover<'_>) -> Option<Flag> {
-    semi_sync::source_flag(&switchover.candidate).filter(|flag| is_enabled(switchover) && !flag.is_on)
+    semi_sync::source_flag(switchover.candidate).filter(|flag| is_enabled(switchover) && !flag.is_on)
 }
 
 /// Returns the variables to change on the old primary. The replica side is enabled, and the source side is set as on the
@@ -68,9 +68,9 @@ pub(super) fn old_primary_flags(switchover: &Switchover<'_>) -> Flags {
     if !is_enabled(switchover) {
         return Vec::new();
     }
-    let source = semi_sync::is_on(semi_sync::source_flag(&switchover.candidate));
+    let source = semi_sync::is_on(semi_sync::source_flag(switchover.candidate));
     let after =
-        [(semi_sync::replica_flag(&switchover.primary), true), (semi_sync::source_flag(&switchover.primary), source)];
+        [(semi_sync::replica_flag(switchover.primary), true), (semi_sync::source_flag(switchover.primary), source)];
     after
         .into_iter()
         .filter_map(|(flag, is_on)| flag.filter(|flag| flag.is_on != is_on).map(|flag| (flag.name, is_on)))
@@ -79,7 +79,7 @@ pub(super) fn old_primary_flags(switchover: &Switchover<'_>) -> Flags {
 
 /// Returns how many replicas must acknowledge commits of the new primary; `None` without semi-synchronous replication.
 pub(super) fn required_acks(switchover: &Switchover<'_>) -> Option<u32> {
-    is_enabled(switchover).then(|| semi_sync::required_acks(&switchover.candidate))
+    is_enabled(switchover).then(|| semi_sync::required_acks(switchover.candidate))
 }
 
 /// Returns the settings for a failed primary. They are copied from the candidate, because the failed primary cannot be queried.
@@ -90,7 +90,7 @@ pub(super) fn failed_primary_flags(candidate: &Server) -> Flags {
 }
 
 /// Describes semi-synchronous replication after a failover; `None` if it is not in use.
-pub(super) fn failover_note(to: &str, candidate: &Server, siblings: &[(&MemberServer, Server)]) -> Option<String> {
+pub(super) fn failover_note(to: &str, candidate: &Server, siblings: &[(&MemberServer, &Server)]) -> Option<String> {
     let (source, replica) = (semi_sync::source_flag(candidate), semi_sync::replica_flag(candidate));
     let (required, available) = (semi_sync::required_acks(candidate), count_semi_sync_replicas(siblings));
     if !semi_sync::is_on(source) {

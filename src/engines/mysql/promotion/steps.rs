@@ -1,14 +1,15 @@
 //! The steps of a switchover.
 
-use super::Switchover;
-use super::check::check;
 use super::semi_sync_settings::{self, Flags};
+use super::{PromotionCheck, Switchover};
+use crate::engine::condition::Condition;
+use crate::engine::promotion::step;
 use crate::engine::{FailedPrimary, MemberServer, Promotion};
-use crate::engines::mysql::probed_pod::ProbedPod;
+use crate::engines::mysql::probed_pod::{ProbedPod, ProbedPods};
 use crate::engines::mysql::server::Server;
 use crate::engines::mysql::{group, operations};
 use crate::model::{Objection, Rule};
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Operation, Process, Reversal, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, Operation, Process, Reversal, Step, Timeout, Undo, When};
 
 /// Timeout of a command that changes roles.
 const COMMAND_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -16,43 +17,36 @@ const COMMAND_TIMEOUT: Timeout = Timeout::seconds(60);
 /// Timeout for a replica to connect to its new source.
 const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(120);
 
-fn step(effect: Effect, applied_when: AppliedWhen, ensures: Vec<Check>, undo: Undo, timeout: Timeout) -> Step {
-    Step { when: When::Always, requires: Vec::new(), effect, applied_when, ensures, undo, timeout }
-}
-
 fn name(member: &MemberServer) -> &str {
     &member.pod.name
 }
 
 fn is_primary(member: &MemberServer) -> Check {
-    check("primary", &[("pod", name(member))], format!("{} is the primary", name(member)))
+    PromotionCheck::Primary.of(name(member), format!("{} is the primary", name(member)))
 }
 
 pub(super) fn fenced(pod: &str) -> Check {
-    check("fenced", &[("pod", pod)], format!("{pod} is read-only"))
+    PromotionCheck::Fenced.of(pod, format!("{pod} is read-only"))
 }
 
 fn replicates_from(member: &MemberServer, source: &MemberServer) -> Check {
-    let params = [("pod", name(member)), ("primary", name(source))];
-    check("replicates-from", &params, format!("{} replicates from {}", name(member), name(source)))
+    PromotionCheck::ReplicatesFrom { primary: source.pod.name.clone() }
+        .of(name(member), format!("{} replicates from {}", name(member), name(source)))
 }
 
 fn fully_replicated(pod: &str, to: &MemberServer) -> Check {
-    check(
-        "fully-replicated",
-        &[("pod", pod), ("primary", name(to))],
-        format!("{} has all transactions of {pod}", name(to)),
-    )
+    PromotionCheck::FullyReplicated { primary: to.pod.name.clone() }
+        .of(pod, format!("{} has all transactions of {pod}", name(to)))
 }
 
 fn no_errant(from: &MemberServer, to: &MemberServer) -> Check {
-    let params = [("pod", name(from)), ("primary", name(to))];
-    check("no-errant", &params, format!("{} has accepted no further writes", name(from)))
+    PromotionCheck::NoErrant { primary: to.pod.name.clone() }
+        .of(name(from), format!("{} has accepted no further writes", name(from)))
 }
 
 fn has_enough_acks(member: &MemberServer, count: u32) -> Check {
     let description = format!("{count} or more replicas acknowledge commits of {}", name(member));
-    check("enough-acks", &[("pod", name(member))], description)
+    PromotionCheck::EnoughAcks.of(name(member), description)
 }
 
 /// Returns host and port of the candidate, for its future replicas.
@@ -134,11 +128,8 @@ pub(super) fn enable_semi_sync(switchover: &Switchover<'_>) -> Option<Step> {
     let set = |is_on| operations::SET_VARIABLES.with(&semi_sync_settings::to_args(&[(flag.name, is_on)]));
     let description = format!("enable semi-synchronous replication on {}, as on {}", name(to), name(switchover.from));
     let revert = to.command(format!("disable semi-synchronous replication on {}", name(to)), set(false));
-    let enabled = check(
-        "semi-sync-source",
-        &[("pod", name(to))],
-        format!("semi-synchronous replication is enabled on {}", name(to)),
-    );
+    let enabled =
+        PromotionCheck::SemiSyncSource.of(name(to), format!("semi-synchronous replication is enabled on {}", name(to)));
     let undo = Undo::by(revert, AppliedWhen::Idempotent, Vec::new());
     Some(step(to.command(description, set(true)), AppliedWhen::Idempotent, vec![enabled], undo, COMMAND_TIMEOUT))
 }
@@ -157,9 +148,8 @@ pub(super) fn demote(switchover: &Switchover<'_>) -> Step {
     let description = format!("stop replication on {}{}", name(from), semi_sync_settings::describe(&before));
     let revert = from.command(description, operations::RESET_REPLICA.with(&semi_sync_settings::to_args(&before)));
     let undo = Undo::by(revert, AppliedWhen::Idempotent, Vec::new());
-    let acknowledges = || {
-        check("semi-sync-replica", &[("pod", name(from))], format!("{} acknowledges received transactions", name(from)))
-    };
+    let acknowledges =
+        || PromotionCheck::SemiSyncReplica.of(name(from), format!("{} acknowledges received transactions", name(from)));
     let ensures = [replicates_from(from, to)]
         .into_iter()
         .chain(semi_sync_settings::required_acks(switchover).map(|_| acknowledges()))
@@ -177,7 +167,7 @@ pub(super) fn promote(switchover: &Switchover<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let step = make_writable(to, format!("promote {} to switch back", name(from)));
     let fenced_for_all =
-        check("fenced-for-all", &[("pod", name(from))], format!("{} is read-only for all users", name(from)));
+        PromotionCheck::FencedForAll.of(name(from), format!("{} is read-only for all users", name(from)));
     Step { requires: vec![fenced_for_all, fully_replicated(name(from), to)], ..step }
 }
 
@@ -185,7 +175,7 @@ pub(super) fn promote(switchover: &Switchover<'_>) -> Step {
 pub(super) fn after(switchover: &Switchover<'_>) -> Vec<Step> {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let mut steps = vec![Step { ensures: vec![no_errant(from, to)], ..disconnect_clients(from) }];
-    steps.extend(switchover.siblings.iter().map(|(member, _)| replicate_from(member, to, &switchover.candidate)));
+    steps.extend(switchover.siblings.iter().map(|(member, _)| replicate_from(member, to, switchover.candidate)));
     if let Some(last) = steps.last_mut() {
         last.ensures.push(replicates_from(from, to));
         last.ensures.extend(semi_sync_settings::required_acks(switchover).map(|count| has_enough_acks(to, count)));
@@ -221,13 +211,13 @@ pub(super) fn replicate_from(member: &MemberServer, to: &MemberServer, server: &
 /// Makes the candidate of a failover writable, once it has all transactions that any remaining member has.
 pub(super) fn promote_without_primary(to: &MemberServer, server: &Server, from: &str) -> Step {
     let received = server.received_and_executed_gtids().map(|gtids| gtids.to_string()).unwrap_or_default();
-    let params = [("pod", name(to)), ("from", from), (EngineCheck::MINIMUM, received.as_str())];
     let description = format!(
         "{} has applied all received transactions, no replica is ahead of it, and none is connected to {from}",
         name(to)
     );
     let why = format!("transactions that exist only on {from} are lost, and {from} stays read-only");
-    Step { requires: vec![check("ready-to-promote", &params, description)], ..make_writable(to, why) }
+    let ready = PromotionCheck::ReadyToPromote { from: from.to_owned(), minimum: received }.of(name(to), description);
+    Step { requires: vec![ready], ..make_writable(to, why) }
 }
 
 /// Promotes a member while no other member is writable. `why` explains the point of no return.
@@ -303,10 +293,9 @@ fn delete_saved_effect(to: &MemberServer) -> Effect {
 /// Makes the failed primary replicate from the new one once its pod runs again, unless it has unreplicated transactions.
 pub(super) fn rejoin(failed: &FailedPrimary, read_credentials: Process, to: &MemberServer, server: &Server) -> Step {
     let from = failed.pod.as_str();
-    let params = [("pod", from), ("primary", name(to))];
     let description =
         format!("{from} replicates from {}, or stays read-only because of unreplicated transactions", name(to));
-    let rejoined = check("rejoined", &params, description);
+    let rejoined = PromotionCheck::Rejoined { primary: to.pod.name.clone() }.of(from, description);
     let (host, port) = (to.host.as_deref().unwrap_or_default(), server.variable("port").unwrap_or("3306"));
     let flags = semi_sync_settings::failed_primary_flags(server);
     let effect = Effect::PipeToNewPod {
@@ -335,8 +324,8 @@ pub(super) fn helper_input(member: &MemberServer) -> Process {
 /// Plans a switchover that Group Replication performs itself.
 pub(super) fn group_switchover(switchover: &Switchover<'_>) -> Promotion {
     let (from, to) = (switchover.from, &switchover.request.candidate);
-    let probed = switchover.probed_pods.iter().find(|one| one.name() == name(to));
-    let objections = probed.map(|probed| group_objections(&switchover.probed_pods, probed)).unwrap_or_default();
+    let probed = switchover.probed_pods.named(name(to));
+    let objections = probed.map(|probed| group_objections(switchover.probed_pods, probed)).unwrap_or_default();
     let uuids = (switchover.primary.uuid(), switchover.candidate.uuid());
     let (Some(old), Some(new)) = uuids else {
         return Promotion::none("a member has no server_uuid", "the group identifies its members by UUID", None);
@@ -362,7 +351,7 @@ pub(super) fn group_switchover(switchover: &Switchover<'_>) -> Promotion {
     }
 }
 
-fn group_objections(probed_pods: &[ProbedPod<'_>], candidate: &ProbedPod<'_>) -> Vec<Objection> {
+fn group_objections(probed_pods: &ProbedPods<'_>, candidate: &ProbedPod<'_>) -> Vec<Objection> {
     let online = candidate.server.as_ref().is_ok_and(|server| server.own_row().is_some_and(group::is_online));
     let offline = (!online).then(|| {
         let measured = format!("{} is not online in its group", candidate.name());

@@ -1,5 +1,5 @@
 use super::super::tests::{BOTH, MARIA, MY, NAMES, answer, pods};
-use super::super::{MYSQL, probe};
+use super::super::{MYSQL, server};
 use crate::engine::{
     FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, RepairRequest, SwitchoverPath,
 };
@@ -85,21 +85,21 @@ fn unfit_candidates_are_refused_with_the_reason() {
     assert_eq!(codes(MY, "stopped"), ["replicating"], "db-2 would miss transactions");
     assert_eq!(codes(MY, "cut"), ["replicating"]);
     assert_eq!(codes(MY, "delayed"), ["replicating"]);
-    assert_eq!(codes(MY, "chained"), ["writable", "source", "errant"]);
+    assert_eq!(codes(MY, "chained"), ["twoPrimaries", "replicating", "errant"]);
     for folder in BOTH {
-        assert_eq!(codes(folder, "errant"), ["writable", "errant"], "{folder}");
+        assert_eq!(codes(folder, "errant"), ["twoPrimaries", "errant"], "{folder}");
     }
     let with = |name: &str, from: &str, to: &str| {
         let text = |one: &str| recorded(&format!("mysql/9.7.4/healthy-{one}.txt"));
         let changed = |one: &str| if one == name { text(one).replace(from, to) } else { text(one) };
-        let promotion = promotion_of(&NAMES.map(|one| probe_stdout(one, probe::ID, &changed(one))));
+        let promotion = promotion_of(&NAMES.map(|one| probe_stdout(one, server::ID, &changed(one))));
         promotion.objections.iter().map(|one| one.rule.code()).collect::<Vec<_>>()
     };
-    assert_eq!(with("db-0", "gtid_mode\tON", "gtid_mode\tOFF"), ["gtid"]);
-    assert_eq!(with("db-1", "log_bin\tON", "log_bin\tOFF"), ["log"]);
-    assert_eq!(with("db-0", "version\t9.7.4", "version\t9.6.0"), ["version"]);
-    assert_eq!(with("db-1", "gtid_purged\t", "gtid_purged\tb5265278-e5b3-11f1-a2bf-689dd8656f00:1-3"), ["purged"]);
-    assert_eq!(with("db-1", "version\t9.7.4", "version\t8.0.22"), ["version"]);
+    assert_eq!(with("db-0", "gtid_mode\tON", "gtid_mode\tOFF"), ["settings"]);
+    assert_eq!(with("db-1", "log_bin\tON", "log_bin\tOFF"), ["settings"]);
+    assert_eq!(with("db-0", "version\t9.7.4", "version\t9.6.0"), ["settings"]);
+    assert_eq!(with("db-1", "gtid_purged\t", "gtid_purged\tb5265278-e5b3-11f1-a2bf-689dd8656f00:1-3"), ["incomplete"]);
+    assert_eq!(with("db-1", "version\t9.7.4", "version\t8.0.22"), ["settings"]);
     assert_eq!(
         with(
             "db-0",
@@ -127,7 +127,7 @@ fn semi_synchronous_replication_stays_enabled_and_has_enough_replicas() {
         let word = if *name == "db-0" { "master" } else { "slave" };
         let (off, on) = (format!("{word}_enabled\tOFF"), format!("{word}_enabled\tON"));
         assert!(text.contains(&off), "{name}");
-        probe_stdout(name, probe::ID, &if *name == "db-1" { text } else { text.replace(&off, &on) })
+        probe_stdout(name, server::ID, &if *name == "db-1" { text } else { text.replace(&off, &on) })
     };
     let semi_sync = promotion_of(&NAMES.iter().map(semi_sync_source).collect::<Vec<_>>());
     assert_eq!(objections(&semi_sync), []);
@@ -159,7 +159,7 @@ fn semi_synchronous_replication_stays_enabled_and_has_enough_replicas() {
     let two = |name: &&str| {
         let text = recorded(&format!("mysql/9.7.4/semisync-{name}.txt"));
         let flags = "rpl_semi_sync_source_enabled\tON\nrpl_semi_sync_source_wait_for_replica_count\t2\nversion\t";
-        probe_stdout(name, probe::ID, &if *name == "db-1" { text.replace("version\t", flags) } else { text })
+        probe_stdout(name, server::ID, &if *name == "db-1" { text.replace("version\t", flags) } else { text })
     };
     let few = promotion_of(&NAMES.iter().map(two).collect::<Vec<_>>());
     assert_eq!(refused(&few), ["1 of 2 required replicas would acknowledge commits of db-1"]);
@@ -198,7 +198,7 @@ fn without_primary(folder: &str, scene: &str, (name, from, to): (&str, &str, &st
     let output = |one: &&str| {
         let text = recorded(&format!("{folder}/{scene}-{one}.txt"));
         assert!(*one != name || text.contains(from), "{one} does not contain {from}");
-        probe_stdout(one, probe::ID, &if *one == name { text.replace(from, to) } else { text })
+        probe_stdout(one, server::ID, &if *one == name { text.replace(from, to) } else { text })
     };
     NAMES[1..].iter().map(output).collect()
 }
@@ -301,7 +301,7 @@ fn judge_rejoin(code: &str, pod: &str, primary: &str, outputs: &[ProbeOutput]) -
 fn gtids_that_cannot_be_read_do_not_prove_that_the_old_primary_has_accepted_no_writes() {
     let with = |gtids: &str| {
         let old_primary =
-            probe_stdout("db-0", probe::ID, &recorded("mysql/9.7.4/healthy-db-0.txt").replace(ALL, gtids));
+            probe_stdout("db-0", server::ID, &recorded("mysql/9.7.4/healthy-db-0.txt").replace(ALL, gtids));
         judge_rejoin("no-errant", "db-0", "db-1", &[old_primary, answer(MY, "healthy", "db-1")])
     };
     assert_eq!(with(ALL), Verdict::Holds);
@@ -313,7 +313,7 @@ fn a_failed_primary_rejoins_only_without_unreplicated_transactions() {
     let with = |number: u32| {
         let text = recorded("mysql/9.7.4/healthy-db-0.txt").replace("read_only\tOFF", "read_only\tON");
         let old_primary =
-            probe_stdout("db-0", probe::ID, &text.replace(ALL, &ALL.replace("1-3", &format!("1-{number}"))));
+            probe_stdout("db-0", server::ID, &text.replace(ALL, &ALL.replace("1-3", &format!("1-{number}"))));
         [old_primary, answer(MY, "healthy", "db-1"), answer(MY, "healthy", "db-2")]
     };
     let judge = |code, number| judge_rejoin(code, "db-0", "db-1", &with(number));
@@ -391,14 +391,14 @@ fn unfit_failover_candidates_are_refused_with_the_reason() {
         failover(outputs, None, ready).objections.into_iter().map(|one| one.rule.code()).collect::<Vec<_>>()
     };
     let more = ALL.replace("1-3", "1-4");
-    assert_eq!(codes(without_primary(MY, "healthy", ("db-2", ALL, &more)), true), ["behind"]);
+    assert_eq!(codes(without_primary(MY, "healthy", ("db-2", ALL, &more)), true), ["lag"]);
     assert_eq!(codes(without_primary(MY, "healthy", ("db-1", ALL, &more)), true), [] as [&str; 0]);
-    assert_eq!(codes(without_primary(MY, "healthy", UNCHANGED), false), ["alive", "alive"]);
-    assert_eq!(codes(without_primary(MY, "healthy", ("db-1", "log_bin\tON", "log_bin\tOFF")), true), ["log"]);
-    assert_eq!(codes(without_primary(MY, "healthy", ("db-2", "gtid_mode\tON", "gtid_mode\tOFF")), true)[0], "gtid");
+    assert_eq!(codes(without_primary(MY, "healthy", UNCHANGED), false), ["primaryResponds", "primaryResponds"]);
+    assert_eq!(codes(without_primary(MY, "healthy", ("db-1", "log_bin\tON", "log_bin\tOFF")), true), ["settings"]);
+    assert_eq!(codes(without_primary(MY, "healthy", ("db-2", "gtid_mode\tON", "gtid_mode\tOFF")), true)[0], "settings");
     let chained = |source| without_primary(MY, "healthy", ("db-2", "db-0.db", source));
     assert_eq!(codes(chained("db-1.db"), true), [] as [&str; 0], "as after an interrupted switchover");
-    assert_eq!(codes(chained("other.example.com"), true), ["source"]);
+    assert_eq!(codes(chained("other.example.com"), true), ["replicating"]);
     assert_eq!(codes(without_primary(MY, "delayed", UNCHANGED), true), ["replicating"]);
     assert_eq!(codes(without_primary(MY, "group-healthy", UNCHANGED), true), ["unsupported"]);
     assert_eq!(
@@ -410,7 +410,7 @@ fn unfit_failover_candidates_are_refused_with_the_reason() {
     let elsewhere = ("db-1", "home\t/var/lib/mysql", "home\t/home/mysql");
     assert_eq!(codes(without_primary(MARIA, "orphaned", elsewhere), true), ["roleKept"]);
     let further = ("db-2", "Slave_Pos\t0-100-3", "Slave_Pos\t0-100-9");
-    assert_eq!(codes(without_primary(MARIA, "orphaned", further), true), ["behind"]);
+    assert_eq!(codes(without_primary(MARIA, "orphaned", further), true), ["lag"]);
     assert!(codes(vec![answer(MY, "healthy", "db-1")], true) == ["unresponsive"]);
 }
 
@@ -421,7 +421,8 @@ fn a_failover_candidate_must_have_executed_everything_it_received() {
         let pods: Vec<&Pod> = pods.iter().collect();
         let outputs: Vec<&ProbeOutput> = outputs.iter().collect();
         let topology = MYSQL.read(&Workload::default(), &pods, &outputs);
-        let check = EngineCheck::new("ready-to-promote", &[("pod", "db-1"), ("from", "db-0")], "");
+        let check =
+            EngineCheck::new("ready-to-promote", &[("pod", "db-1"), ("from", "db-0"), (EngineCheck::MINIMUM, "")], "");
         MYSQL.judge(&check, &ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology })
     };
     let receiving = without_primary(MY, "healthy", UNCHANGED);
@@ -483,10 +484,10 @@ fn a_failover_stops_if_the_candidate_has_discarded_its_relay_log() {
     let applied = ALL.replace("1-3", "1-2");
     let lagging = state.replace(&format!("gtid_executed\t{ALL}"), &format!("gtid_executed\t{applied}"));
     let planned =
-        promotion_with_siblings(&[], &[probe_stdout("db-1", probe::ID, &lagging)], failed_primary(false, true));
+        promotion_with_siblings(&[], &[probe_stdout("db-1", server::ID, &lagging)], failed_primary(false, true));
     let Check::Engine(check) = &planned.promote[0].requires[0] else { panic!("{:?}", planned.promote) };
     let judge = |state: &str| {
-        let (all, output) = (pods(), probe_stdout("db-1", probe::ID, state));
+        let (all, output) = (pods(), probe_stdout("db-1", server::ID, state));
         let (pods, outputs) = ([&all[1]], [&output]);
         let topology = MYSQL.read(&Workload::default(), &pods, &outputs);
         MYSQL.judge(check, &ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology })

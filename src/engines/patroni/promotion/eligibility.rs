@@ -9,15 +9,15 @@ use crate::model::{Objection, PodName, Rule, SyncState, Topology, Workload};
 const PGO: &str = "postgres-operator.crunchydata.com/cluster";
 
 /// Lists all objections to the candidate.
-pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
+pub(super) fn objections(switchover: &Switchover<'_>, cluster: &ClusterView) -> Vec<Objection> {
     let mut objections: Vec<Objection> = check_not_pgo(switchover.request.workload).into_iter().collect();
-    objections.extend(check_not_paused(switchover));
-    objections.extend(check_none_scheduled(&switchover.cluster));
-    objections.extend(check_leader(switchover));
-    objections.extend(check_all_streaming(switchover));
-    objections.extend(check_promotable(switchover.find_member(&switchover.candidate), &switchover.candidate));
-    objections.extend(check_replay_active(switchover.topology, &switchover.request.candidate.name()));
-    objections.extend(check_sync_standby(switchover));
+    objections.extend(check_not_paused(switchover, cluster));
+    objections.extend(check_none_scheduled(cluster));
+    objections.extend(check_leader(switchover, cluster));
+    objections.extend(check_all_streaming(switchover, cluster));
+    objections.extend(check_promotable(cluster.member(switchover.listed_candidate()), switchover.listed_candidate()));
+    objections.extend(check_replay_active(switchover.answers.topology, &switchover.request.candidate.name()));
+    objections.extend(check_sync_standby(switchover, cluster));
     objections
 }
 
@@ -30,9 +30,8 @@ pub(super) fn check_not_pgo(workload: &Workload) -> Option<Objection> {
     labels.contains_key(PGO).then(|| Rule::Owner.permanent(measured).limit(rule).hint(hint))
 }
 
-fn check_not_paused(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let paused = switchover.cluster.pause == Some(true)
-        || switchover.api_states.iter().any(|(_, api_state)| api_state.is_paused());
+fn check_not_paused(switchover: &Switchover<'_>, cluster: &ClusterView) -> Vec<Objection> {
+    let paused = cluster.pause == Some(true) || switchover.members().any(|(_, api_state)| api_state.is_paused());
     let rule = "Patroni must not be paused during a switchover";
     let hint = "run `patronictl resume` first";
     paused.then(|| Rule::Manager.permanent("Patroni is paused").limit(rule).hint(hint)).into_iter().collect()
@@ -53,24 +52,28 @@ pub(super) fn check_none_scheduled(cluster: &ClusterView) -> Option<Objection> {
 }
 
 /// The leader in the DCS is the server that accepts writes.
-fn check_leader(switchover: &Switchover<'_>) -> Vec<Objection> {
+fn check_leader(switchover: &Switchover<'_>, cluster: &ClusterView) -> Vec<Objection> {
     let leaders: Vec<&str> =
-        switchover.cluster.members.iter().filter(|one| one.is_leader()).map(|one| one.name.as_str()).collect();
+        cluster.members.iter().filter(|one| one.is_leader()).map(|one| one.name.as_str()).collect();
     let measured = match leaders.as_slice() {
-        [one] if *one == switchover.leader => return Vec::new(),
+        [one] if *one == switchover.listed_leader() => return Vec::new(),
         [] => "Patroni has no leader".to_owned(),
         others => {
-            format!("Patroni has {} as the leader, but {} accepts writes", others.join(" and "), switchover.leader)
+            format!(
+                "Patroni has {} as the leader, but {} accepts writes",
+                others.join(" and "),
+                switchover.listed_leader()
+            )
         }
     };
     vec![Rule::PrimaryKept.transient(measured).limit("the leader must be the server that accepts writes")]
 }
 
 /// All members stream, on the leader's timeline.
-fn check_all_streaming(switchover: &Switchover<'_>) -> Vec<Objection> {
+fn check_all_streaming(switchover: &Switchover<'_>, cluster: &ClusterView) -> Vec<Objection> {
     let mut objections = Vec::new();
-    let leader_timeline = switchover.find_member(&switchover.leader).and_then(|listed| listed.timeline);
-    for listed in switchover.cluster.members.iter().filter(|listed| !listed.is_leader()) {
+    let leader_timeline = cluster.member(switchover.listed_leader()).and_then(|listed| listed.timeline);
+    for listed in cluster.members.iter().filter(|listed| !listed.is_leader()) {
         let name = one_line(&listed.name);
         if !listed.is_streaming() {
             let state = listed.state.as_deref().map_or_else(|| "in an unknown state".to_owned(), one_line);
@@ -118,15 +121,15 @@ pub(super) fn check_replay_active(topology: &Topology, pod: &PodName) -> Option<
 }
 
 /// In synchronous mode, the candidate is the synchronous standby.
-fn check_sync_standby(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let sync_standbys = switchover.cluster.members.iter().filter(|one| one.role.as_deref() == Some("sync_standby"));
+fn check_sync_standby(switchover: &Switchover<'_>, cluster: &ClusterView) -> Vec<Objection> {
+    let sync_standbys = cluster.members.iter().filter(|one| one.role.as_deref() == Some("sync_standby"));
     let names: Vec<&str> = sync_standbys.map(|one| one.name.as_str()).collect();
     let pod = PodName(switchover.request.candidate.pod.name.clone());
-    let by_server = switchover.topology.member(&pod).and_then(|member| member.sync) == Some(SyncState::Sync);
-    if names.is_empty() || names.contains(&switchover.candidate.as_str()) || by_server {
+    let by_server = switchover.answers.topology.member(&pod).and_then(|member| member.sync) == Some(SyncState::Sync);
+    if names.is_empty() || names.contains(&switchover.listed_candidate()) || by_server {
         return Vec::new();
     }
-    let measured = format!("commits wait for {}, not for {}", names.join(", "), switchover.candidate);
+    let measured = format!("commits wait for {}, not for {}", names.join(", "), switchover.listed_candidate());
     vec![
         Rule::Manager
             .permanent(measured)

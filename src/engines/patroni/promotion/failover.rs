@@ -10,84 +10,52 @@
 //!
 //! The old leader's pod may restart immediately: Patroni promotes its server only if it holds the lock, and rewinds it otherwise.
 
-use super::{eligibility, read_api_state, steps};
+use super::{Failover, eligibility, no_dcs, steps};
 use crate::engine::answer::one_line;
-use crate::engine::{DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, PromotionRequest, Redirect};
-use crate::engines::patroni::rest::{ApiState, ClusterMember, ClusterView};
-use crate::engines::postgres::{Failover, describe_data_loss};
+use crate::engine::{DataLoss, MemberServer, Promotion, Redirect};
+use crate::engines::patroni::rest::ClusterView;
+use crate::engines::postgres::{self, describe_data_loss};
 use crate::model::{Objection, Rule};
 use crate::phrase::bytes;
 
-/// The members without the failed leader, as Patroni reports them.
-pub(super) struct PatroniFailover<'a> {
-    pub(super) request: &'a PromotionRequest<'a>,
-    pub(super) failed_primary: &'a FailedPrimary,
-    cluster: ClusterView,
-    api_states: Vec<ApiState>,
-    /// The candidate's name in Patroni.
-    pub(super) candidate: String,
-}
-
-/// Plans the failover to a standby.
-pub(super) fn promotion(
-    answers: &ProbeAnswers<'_>,
-    request: &PromotionRequest<'_>,
-    failed: &FailedPrimary,
-) -> Promotion {
-    let refused = |objections| Promotion { objections, ..Promotion::default() };
-    let patroni = PatroniFailover::new(answers, request, failed);
-    let (patroni, failover) = match patroni.and_then(|patroni| Ok((patroni, Failover::new(answers, request, failed)?)))
-    {
-        Ok(both) => both,
-        Err(objection) => return refused(vec![objection]),
-    };
-    let mut objections = patroni.objections();
-    objections.extend(eligibility::check_replay_active(answers.topology, &request.candidate.name()));
-    objections.extend(failover.check_most_advanced());
-    objections.extend(failover.check_disconnected());
-    Promotion::unless_refused(objections, || {
-        patroni.promotion(DataLoss { estimate: patroni.loss_estimate(), ..failover.data_loss(answers) })
-    })
-}
-
-impl<'a> PatroniFailover<'a> {
-    fn new(
-        answers: &ProbeAnswers<'_>,
-        request: &'a PromotionRequest<'a>,
-        failed: &'a FailedPrimary,
-    ) -> Result<Self, Objection> {
-        let members = std::iter::once(&request.candidate).chain(&request.siblings);
-        let api_states: Vec<ApiState> =
-            members.map(|member| read_api_state(answers, member)).collect::<Result<_, _>>()?;
-        let candidate_state = api_states.first();
-        let cluster = candidate_state.and_then(|api_state| api_state.cluster.clone()).ok_or_else(|| {
-            let measured = format!("Patroni on {} cannot reach its DCS", request.candidate.pod.name);
-            let rule = "the DCS must respond: it stores the leader";
-            Rule::NotRead.unknown(measured).limit(rule).hint("restore the DCS first")
+impl Failover<'_> {
+    /// Plans the failover to a standby. Patroni does not report the exact positions of the WAL, so they come from PostgreSQL.
+    pub(super) fn plan(&self) -> Result<Promotion, Objection> {
+        let cluster = self.candidate.cluster.as_ref().ok_or_else(|| {
+            no_dcs(format!("Patroni on {} cannot reach its DCS", self.candidate_name())).hint("restore the DCS first")
         })?;
-        let candidate = candidate_state.and_then(ApiState::name).unwrap_or(&request.candidate.pod.name).to_owned();
-        Ok(Self { request, failed_primary: failed, cluster, api_states, candidate })
+        let probed_pods = postgres::read_pods(self.answers.pods, self.answers.outputs);
+        let servers = postgres::Failover::read(self.answers, self.request, &probed_pods, self.failed_primary)?;
+        let mut objections = self.objections(cluster);
+        objections.extend(eligibility::check_replay_active(self.answers.topology, &self.request.candidate.name()));
+        objections.extend(servers.check_most_advanced());
+        objections.extend(servers.check_disconnected());
+        Ok(Promotion::unless_refused(objections, || {
+            self.promotion(DataLoss { estimate: self.loss_estimate(cluster), ..servers.data_loss() })
+        }))
     }
 
-    fn candidate_member(&self) -> Option<&ClusterMember> {
-        self.cluster.members.iter().find(|listed| listed.name == self.candidate)
+    /// The candidate's name in Patroni.
+    pub(super) fn listed_candidate(&self) -> &str {
+        self.candidate.name().unwrap_or(self.candidate_name())
     }
 
     pub(super) fn is_paused(&self) -> bool {
-        self.api_states.iter().any(ApiState::is_paused)
+        self.members().any(|(_, api_state)| api_state.is_paused())
     }
 
-    fn objections(&self) -> Vec<Objection> {
+    fn objections(&self, cluster: &ClusterView) -> Vec<Objection> {
         let mut objections: Vec<Objection> = eligibility::check_not_pgo(self.request.workload).into_iter().collect();
-        objections.extend(eligibility::check_none_scheduled(&self.cluster));
-        objections.extend(self.check_lock_expired());
-        objections.extend(eligibility::check_promotable(self.candidate_member(), &self.candidate));
+        objections.extend(eligibility::check_none_scheduled(cluster));
+        objections.extend(self.check_lock_expired(cluster));
+        objections
+            .extend(eligibility::check_promotable(cluster.member(self.listed_candidate()), self.listed_candidate()));
         objections
     }
 
     /// No member may hold the leader lock: its holder may accept writes until the lock expires.
-    fn check_lock_expired(&self) -> Option<Objection> {
-        let leader = self.cluster.members.iter().find(|listed| listed.is_leader())?;
+    fn check_lock_expired(&self, cluster: &ClusterView) -> Option<Objection> {
+        let leader = cluster.members.iter().find(|listed| listed.is_leader())?;
         let measured = format!("Patroni still has {} as the leader", one_line(&leader.name));
         let rule = "the leader lock must have expired; its ttl is 30 s by default";
         let hint = if self.is_paused() {
@@ -99,11 +67,15 @@ impl<'a> PatroniFailover<'a> {
     }
 
     /// Returns the lag that Patroni last recorded: a lower bound, because it records the leader's position periodically.
-    fn loss_estimate(&self) -> Option<String> {
-        let member = self.candidate_member()?;
+    fn loss_estimate(&self, cluster: &ClusterView) -> Option<String> {
+        let member = cluster.member(self.listed_candidate())?;
         let behind = match member.lag.as_ref()?.as_u64()? {
-            0 => format!("{} has all WAL that Patroni last recorded", self.candidate),
-            lag => format!("{} lacks at least {} of the WAL that Patroni last recorded", self.candidate, bytes(lag)),
+            0 => format!("{} has all WAL that Patroni last recorded", self.listed_candidate()),
+            lag => format!(
+                "{} lacks at least {} of the WAL that Patroni last recorded",
+                self.listed_candidate(),
+                bytes(lag)
+            ),
         };
         let is_sync = matches!(member.role.as_deref(), Some("sync_standby"));
         Some(if is_sync { format!("{behind}; it was the synchronous standby") } else { behind })

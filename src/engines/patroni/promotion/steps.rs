@@ -1,10 +1,12 @@
-//! The steps of a switchover.
+//! The steps of a switchover or failover, and their checks.
 
-use super::Switchover;
-use super::check::check;
-use super::failover::PatroniFailover;
-use crate::engine::MemberServer;
+use serde::{Deserialize, Serialize};
+
+use super::{Failover, Switchover};
+use crate::engine::condition::Condition;
+use crate::engine::{MemberServer, ProbeAnswers};
 use crate::engines::patroni::operations;
+use crate::model::{Known, Member, Role, Topology, Verdict};
 use crate::phrase::few;
 use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Timeout, Undo, When};
 
@@ -22,12 +24,12 @@ fn name(member: &MemberServer) -> &str {
 }
 
 fn is_leader(member: &MemberServer) -> Check {
-    check("is-leader", &[("pod", name(member))], format!("{} is the leader", name(member)))
+    PromotionCheck::IsLeader.of(name(member), format!("{} is the leader", name(member)))
 }
 
 fn streams_from(pod: &str, leader: &MemberServer) -> Check {
-    let params = [("pod", pod), ("leader", name(leader))];
-    check("streams-from", &params, format!("{pod} streams from {}", name(leader)))
+    PromotionCheck::StreamsFrom { leader: leader.pod.name.clone() }
+        .of(pod, format!("{pod} streams from {}", name(leader)))
 }
 
 /// Tests whether Patroni accepts requests, before anything depends on it.
@@ -47,7 +49,7 @@ pub(super) fn test_api_access(member: &MemberServer) -> Step {
 /// Requests the switchover.
 pub(super) fn request_switchover(switchover: &Switchover<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
-    let names = [switchover.leader.as_str(), switchover.candidate.as_str()];
+    let names = [switchover.listed_leader(), switchover.listed_candidate()];
     let operation = operations::SWITCHOVER.with(&names);
     let wait_for_expiry = Effect::Poll {
         pod: from.pod.clone(),
@@ -73,26 +75,25 @@ pub(super) fn request_switchover(switchover: &Switchover<'_>) -> Step {
 /// Waits until all other members stream from the new leader.
 pub(super) fn wait_for_replicas(switchover: &Switchover<'_>) -> Step {
     let to = &switchover.request.candidate;
-    let others = || std::iter::once(switchover.from).chain(&switchover.request.siblings);
     let description = format!("wait for all other members to stream from {}", name(to));
     Step {
         when: When::Always,
         requires: Vec::new(),
-        effect: to.poll(description, operations::WAIT_FOR_REPLICAS.with(&[&switchover.candidate, ""])),
+        effect: to.poll(description, operations::WAIT_FOR_REPLICAS.with(&[switchover.listed_candidate(), ""])),
         applied_when: AppliedWhen::Idempotent,
-        ensures: others().map(|member| streams_from(name(member), to)).collect(),
+        ensures: switchover.future_replicas().map(|member| streams_from(name(member), to)).collect(),
         undo: Undo::NotNeeded { why: "replicas must replicate from the current leader".to_owned() },
         timeout: REPLICATION_TIMEOUT,
     }
 }
 
 /// Requests the failover.
-pub(super) fn request_failover(failover: &PatroniFailover<'_>) -> Step {
+pub(super) fn request_failover(failover: &Failover<'_>) -> Step {
     let (from, to) = (failover.failed_primary.pod.as_str(), &failover.request.candidate);
-    let operation = operations::FAILOVER.with(&[&failover.candidate]);
+    let operation = operations::FAILOVER.with(&[failover.listed_candidate()]);
     let wait_for_expiry = to.poll(
         format!("check that {} remains a replica and no failover is pending", name(to)),
-        operations::WAIT_FOR_FAILOVER_EXPIRY.with(&[&failover.candidate]),
+        operations::WAIT_FOR_FAILOVER_EXPIRY.with(&[failover.listed_candidate()]),
     );
     let reversal = Reversal { effect: wait_for_expiry, applied_when: AppliedWhen::Idempotent, ensures: Vec::new() };
     let why = format!("data that exists only on {from} is discarded, and {from} is no longer the leader");
@@ -108,7 +109,7 @@ pub(super) fn request_failover(failover: &PatroniFailover<'_>) -> Step {
 }
 
 /// Waits until all available members stream from the new leader.
-pub(super) fn wait_for_remaining_replicas(failover: &PatroniFailover<'_>) -> Step {
+pub(super) fn wait_for_remaining_replicas(failover: &Failover<'_>) -> Step {
     let to = &failover.request.candidate;
     let failed_primary = if failover.rejoins() { "" } else { failover.failed_primary.pod.as_str() };
     let future_replicas = failover.future_replicas();
@@ -117,11 +118,64 @@ pub(super) fn wait_for_remaining_replicas(failover: &PatroniFailover<'_>) -> Ste
         requires: Vec::new(),
         effect: to.poll(
             format!("wait for {} to stream from {}", few(&future_replicas), name(to)),
-            operations::WAIT_FOR_REPLICAS.with(&[&failover.candidate, failed_primary]),
+            operations::WAIT_FOR_REPLICAS.with(&[failover.listed_candidate(), failed_primary]),
         ),
         applied_when: AppliedWhen::Idempotent,
         ensures: future_replicas.iter().map(|pod| streams_from(pod, to)).collect(),
         undo: Undo::NotNeeded { why: "replicas must replicate from the current leader".to_owned() },
         timeout: REPLICATION_TIMEOUT,
+    }
+}
+
+/// The checks of a switchover or failover. They are judged by the state of the servers.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(in crate::engines::patroni) enum PromotionCheck {
+    IsLeader,
+    StreamsFrom { leader: String },
+}
+
+impl Condition for PromotionCheck {
+    fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        let topology = answers.topology;
+        let Some(member) = topology.member(&pod.into()) else {
+            return Verdict::unknown(format!("pod {pod} not found"));
+        };
+        match (self, member.role.why()) {
+            (_, Some(why)) => Verdict::unknown(format!("role of {pod} is unknown ({why})")),
+            (Self::IsLeader, None) => judge_is_leader(member, topology),
+            (Self::StreamsFrom { leader }, None) => judge_streams_from(member, leader, topology),
+        }
+    }
+}
+
+/// Holds when the member is the only one that accepts writes.
+fn judge_is_leader(member: &Member, topology: &Topology) -> Verdict {
+    let pod = &member.pod;
+    let other = topology.primaries().find(|primary| primary.pod != member.pod).map(|primary| &primary.pod);
+    match (&member.role, other) {
+        (Known::Value(Role::Primary), Some(other)) => Verdict::broken(format!("{pod} and {other} both accept writes")),
+        (Known::Value(Role::Primary), None) => Verdict::Holds,
+        (_, Some(other)) => Verdict::not_yet(format!("{other} is the leader, not {pod}")),
+        (_, None) => Verdict::not_yet(format!("{pod} is not the leader yet")),
+    }
+}
+
+/// Holds when the member streams from the leader, on the same timeline.
+fn judge_streams_from(member: &Member, leader: &str, topology: &Topology) -> Verdict {
+    let pod = &member.pod;
+    let Some(primary) = topology.primaries().find(|primary| primary.pod.as_str() == leader) else {
+        return Verdict::not_yet(format!("{leader} is not the leader"));
+    };
+    if member.role == Known::Value(Role::Primary) {
+        return Verdict::broken(format!("{pod} and {leader} both accept writes"));
+    }
+    let is_receiving = member.receiving == Some(Known::Value(true));
+    match (member.timeline, primary.timeline) {
+        (Some(timeline), Some(leader_timeline)) if timeline == leader_timeline && is_receiving => Verdict::Holds,
+        (Some(timeline), Some(leader_timeline)) if timeline != leader_timeline => {
+            Verdict::not_yet(format!("{pod} is on timeline {timeline}, not {leader_timeline}"))
+        }
+        _ => Verdict::not_yet(format!("{pod} does not stream from {leader} yet")),
     }
 }

@@ -91,7 +91,7 @@ fn a_switchover_is_tested_and_requested_once_and_patroni_redirects_clients() {
     assert_eq!(descriptions(&promotion.after), ["wait for all other members to stream from pg-1"]);
     assert!(promotion.fence.is_empty() && promotion.redirect == Redirect::ByFailoverManager);
     let Effect::Command { operation, .. } = &promotion.promote[0].effect else { panic!("no command") };
-    let argv = crate::engine::argv(operation).unwrap();
+    let argv = crate::engines::argv(operation).unwrap();
     assert_eq!(argv[4..], ["pg-0", "pg-1", r#"{"candidate":"pg-1","leader":"pg-0"}"#]);
     let Undo::PointOfNoReturn { by, why } = &promotion.promote[0].undo else { panic!("expected a point of no return") };
     assert!(why.contains("promote pg-0 to switch back"), "{why}");
@@ -116,12 +116,12 @@ fn a_switchover_is_refused_for_reasons_that_patroni_checks_late_or_not_at_all() 
     let plan = r#""scope": "demo", "scheduled_switchover": {"at": "2030-01-01T00:00:00+00:00", "from": "pg-0", "to": "pg-2"}}"#;
     let expected = "a Patroni switchover to pg-2 is scheduled for 2030-01-01T00:00:00+00:00";
     let pause = r#""scope": "demo", "pause": true}"#;
-    assert_eq!(codes((r#""scope": "demo"}"#, pause)), one("paused", "Patroni is paused"));
-    assert_eq!(codes((r#""scope": "demo"}"#, plan)), one("scheduled", expected));
+    assert_eq!(codes((r#""scope": "demo"}"#, pause)), one("manager", "Patroni is paused"));
+    assert_eq!(codes((r#""scope": "demo"}"#, plan)), one("manager", expected));
     let barred = "pg-1 has the tag nofailover, or failover_priority 0";
     let tagged = |tag: &str| codes((r#""name": "pg-1", "role""#, &format!(r#""name": "pg-1", "tags": {tag}, "role""#)));
     for tag in [r#"{"nofailover": true}"#, r#"{"failover_priority": 0}"#] {
-        assert_eq!(tagged(tag), one("nofailover", barred), "{tag}");
+        assert_eq!(tagged(tag), one("manager", barred), "{tag}");
     }
     assert_eq!(tagged(r#"{"nofailover": false, "failover_priority": 0}"#), []);
     let stopped =
@@ -130,7 +130,7 @@ fn a_switchover_is_refused_for_reasons_that_patroni_checks_late_or_not_at_all() 
     let archive = (r#""role": "quorum_standby", "state": "streaming""#, r#""state": "in archive recovery""#);
     assert_eq!(codes(archive).len(), 2);
     let no_leader = (r#""role": "leader""#, r#""role": "replica""#);
-    assert_eq!(codes(no_leader), one("leader", "Patroni has no leader"));
+    assert_eq!(codes(no_leader), one("primaryKept", "Patroni has no leader"));
 }
 
 #[test]
@@ -203,7 +203,7 @@ const PAUSED: (&str, &str) = (r#""scope": "demo"}"#, r#""scope": "demo", "pause"
 fn a_failover_is_refused_while_a_member_holds_the_leader_lock() {
     let locked = (r#""name": "pg-0", "role": "replica""#, r#""name": "pg-0", "role": "leader""#);
     let refused = failover(&[locked], None, true);
-    assert_eq!(objections(&refused), [("leader", "Patroni still has pg-0 as the leader")]);
+    assert_eq!(objections(&refused), [("primaryKept", "Patroni still has pg-0 as the leader")]);
     let hint = |refused: &Promotion| refused.objections[0].hint.clone().unwrap_or_default();
     assert!(hint(&refused).contains("promotes another member itself"), "{}", hint(&refused));
     assert_eq!(hint(&failover(&[locked, PAUSED], None, true)), "wait until it has expired");
@@ -212,13 +212,16 @@ fn a_failover_is_refused_while_a_member_holds_the_leader_lock() {
         let Answer::Ended { stdout, .. } = &mut output.answer else { panic!("an answer") };
         *stdout = stdout.lines().next().map(str::to_owned).unwrap_or_default();
     }
-    assert_eq!(objections(&failover_by(without_dcs, None, true)), [("dcs", "Patroni on pg-1 cannot reach its DCS")]);
+    assert_eq!(
+        objections(&failover_by(without_dcs, None, true)),
+        [("notRead", "Patroni on pg-1 cannot reach its DCS")]
+    );
     let tagged = failover(
         &[(r#""name": "pg-1", "role""#, r#""name": "pg-1", "tags": {"nofailover": true}, "role""#)],
         None,
         true,
     );
-    assert_eq!(objections(&tagged), [("nofailover", "pg-1 has the tag nofailover, or failover_priority 0")]);
+    assert_eq!(objections(&tagged), [("manager", "pg-1 has the tag nofailover, or failover_priority 0")]);
 }
 
 #[test]
@@ -230,7 +233,7 @@ fn a_failover_is_requested_once_and_the_plan_mentions_a_pause() {
             && promotion.notes.iter().any(|note| note.contains("patronictl resume"))
     );
     let Effect::Command { operation, pod, .. } = &promotion.promote[0].effect else { panic!("no command") };
-    let argv = crate::engine::argv(operation).unwrap();
+    let argv = crate::engines::argv(operation).unwrap();
     assert_eq!((pod.name.as_str(), &argv[4..]), ("pg-1", &["pg-1", r#"{"candidate":"pg-1"}"#].map(str::to_owned)[..]));
     assert!(matches!(promotion.promote[0].undo, Undo::PointOfNoReturn { .. }));
     assert_eq!(promotion.after[0].effect.to_string(), "wait for pg-2 to stream from pg-1");

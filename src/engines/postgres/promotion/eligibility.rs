@@ -41,7 +41,7 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
 }
 
 fn check_version(switchover: &Switchover<'_>) -> Vec<Objection> {
-    check_major_version(&switchover.primary, switchover.siblings.len()).into_iter().collect()
+    check_major_version(switchover.primary, switchover.siblings.len()).into_iter().collect()
 }
 
 /// Refuses versions without `pg_promote()`, and those on which the other standbys cannot change their primary without a restart.
@@ -99,7 +99,7 @@ fn check_system_id_and_timeline(switchover: &Switchover<'_>) -> Vec<Objection> {
 /// The candidate streams, and replays what it receives.
 fn check_streaming(switchover: &Switchover<'_>) -> Vec<Objection> {
     let name = &switchover.request.candidate.pod.name;
-    let mut objections = check_replay_active(name, &switchover.candidate);
+    let mut objections = check_replay_active(name, switchover.candidate);
     let status = switchover.candidate.wal_receiver.as_ref().and_then(|receiver| receiver.status.as_deref());
     if status != Some("streaming") {
         let state = status.unwrap_or("no WAL receiver");
@@ -157,10 +157,10 @@ fn check_settings(switchover: &Switchover<'_>) -> Vec<Objection> {
     let name = &switchover.request.candidate.pod.name;
     let mut objections = Vec::new();
     let number = |server: &Server, read: Setting| read(server).and_then(|value| value.parse::<i64>().ok());
-    let others = switchover.siblings.iter().map(|(member, server)| (&member.pod.name, server));
-    let all: Vec<_> = std::iter::once((&switchover.from.pod.name, &switchover.primary)).chain(others).collect();
+    let others = switchover.siblings.iter().map(|(member, server)| (&member.pod.name, *server));
+    let all: Vec<_> = std::iter::once((&switchover.from.pod.name, switchover.primary)).chain(others).collect();
     for (setting, read) in STANDBY_MINIMUM_SETTINGS {
-        let Some(candidate_value) = number(&switchover.candidate, *read) else {
+        let Some(candidate_value) = number(switchover.candidate, *read) else {
             objections.push(
                 Rule::Settings
                     .unknown(format!("{setting} of {name} is unknown"))

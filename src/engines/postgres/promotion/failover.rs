@@ -11,13 +11,14 @@
 
 use serde::Deserialize;
 
-use super::{eligibility, names, server_state, steps};
+use super::{Failover, eligibility, names, steps};
 use crate::engine::script::probe_argv;
-use crate::engine::{DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, PromotionRequest, Rejoin, answer};
+use crate::engine::{DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, Rejoin, answer};
 use crate::engines::postgres::server::{Lsn, Server};
-use crate::model::{Known, Objection, Pod, PodName, Probe, Rule, Verdict};
+use crate::engines::postgres::topology::ProbedPods;
+use crate::model::{Known, Objection, PodName, Probe, Rule, Verdict};
 use crate::phrase::list;
-use crate::plan::{EngineCheck, Timeout};
+use crate::plan::Timeout;
 
 /// Identifies the output of the data loss measurement.
 const DATA_LOSS_PROBE: &str = "postgres-remains";
@@ -25,34 +26,14 @@ const DATA_LOSS_PROBE: &str = "postgres-remains";
 /// Timeout for a re-clone of a whole server.
 const RECLONE_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
-/// A failover: the failed primary and the state of the remaining members.
-pub(in crate::engines) struct Failover<'a> {
-    request: &'a PromotionRequest<'a>,
-    failed_primary: &'a FailedPrimary,
-    candidate: Server,
-    siblings: Vec<(&'a MemberServer, Server)>,
-}
-
-/// Plans the failover to a standby.
-pub(super) fn promotion(
-    answers: &ProbeAnswers<'_>,
-    request: &PromotionRequest<'_>,
-    failed: &FailedPrimary,
-) -> Promotion {
-    let failover = match Failover::new(answers, request, failed) {
-        Ok(failover) => failover,
-        Err(objection) => return Promotion { objections: vec![objection], ..Promotion::default() },
-    };
-    Promotion::unless_refused(failover.objections(), || failover.promotion(answers))
-}
-
 /// Builds the probe that measures unreplicated WAL in the failed primary's container.
 pub(super) fn measure_data_loss(
     answers: &ProbeAnswers<'_>,
     candidate: &MemberServer,
     member: &MemberServer,
 ) -> Option<Probe> {
-    let candidate = server_state(answers, &candidate.pod.name).ok()?;
+    let probed_pods = answers.parse(Server::read);
+    let candidate = probed_pods.answer_of(&candidate.pod.name).ok()?;
     let (wal_end, timeline) = (candidate.wal_end()?.to_string(), candidate.timeline()?.to_string());
     let argv =
         probe_argv(concat!(include_str!("wal.sh"), include_str!("measure-data-loss.sh")), &[&wal_end, &timeline]);
@@ -73,35 +54,11 @@ struct MeasuredLoss {
     waldump_message: String,
 }
 
-impl<'a> Failover<'a> {
-    /// Reads the state of the remaining members.
-    ///
-    /// # Errors
-    /// When a member did not respond.
-    pub(in crate::engines) fn new(
-        answers: &ProbeAnswers<'_>,
-        request: &'a PromotionRequest<'a>,
-        failed: &'a FailedPrimary,
-    ) -> Result<Self, Objection> {
-        let read = |member: &MemberServer| {
-            server_state(answers, &member.pod.name).map_err(|why| {
-                let measured = format!("{} does not respond: {why}", member.pod.name);
-                Rule::Unresponsive.unknown(measured).limit("all remaining members must respond")
-            })
-        };
-        let candidate = read(&request.candidate)?;
-        let siblings = request.siblings.iter().map(|member| Ok((member, read(member)?))).collect::<Result<_, _>>()?;
-        Ok(Self { request, failed_primary: failed, candidate, siblings })
-    }
-
-    fn candidate_name(&self) -> &str {
-        &self.request.candidate.pod.name
-    }
-
-    fn objections(&self) -> Vec<Objection> {
+impl Failover<'_> {
+    pub(super) fn objections(&self) -> Vec<Objection> {
         let mut objections = eligibility::check_no_repmgr(self.request.workload);
-        objections.extend(eligibility::check_replay_active(self.candidate_name(), &self.candidate));
-        objections.extend(eligibility::check_major_version(&self.candidate, self.siblings.len()));
+        objections.extend(eligibility::check_replay_active(self.candidate_name(), self.candidate));
+        objections.extend(eligibility::check_major_version(self.candidate, self.siblings.len()));
         objections.extend(self.check_most_advanced());
         objections.extend(self.check_disconnected());
         for (member, server) in &self.siblings {
@@ -137,10 +94,10 @@ impl<'a> Failover<'a> {
 
     /// The old primary counts as stopped only once no standby streams from it.
     pub(in crate::engines) fn check_disconnected(&self) -> Vec<Objection> {
-        let all = std::iter::once((self.candidate_name(), &self.candidate))
-            .chain(self.siblings.iter().map(|(member, server)| (member.pod.name.as_str(), server)));
-        let receiving = all.filter(|(_, server)| streams_from_non_candidate(server, self.candidate_name()));
-        receiving.map(|(name, _)| self.failed_primary.still_connected(name, "wal_receiver_timeout")).collect()
+        let receiving = self.members().filter(|(_, server)| streams_from_non_candidate(server, self.candidate_name()));
+        receiving
+            .map(|(member, _)| self.failed_primary.still_connected(&member.pod.name, "wal_receiver_timeout"))
+            .collect()
     }
 
     /// A standby needs the history of its primary, and does not start with a lower `max_connections` or similar setting.
@@ -148,7 +105,7 @@ impl<'a> Failover<'a> {
         let number =
             |server: &Server, read: eligibility::Setting| read(server).and_then(|value| value.parse::<i64>().ok());
         let too_low = eligibility::STANDBY_MINIMUM_SETTINGS.iter().filter_map(|(setting, read)| {
-            let (candidate_value, value) = (number(&self.candidate, *read)?, number(server, *read)?);
+            let (candidate_value, value) = (number(self.candidate, *read)?, number(server, *read)?);
             (value < candidate_value).then(|| {
                 Rule::Settings
                     .permanent(format!(
@@ -172,8 +129,8 @@ impl<'a> Failover<'a> {
 
     /// Whether the standbys use replication slots.
     fn uses_slots(&self) -> bool {
-        let mut all = std::iter::once(&self.candidate).chain(self.siblings.iter().map(|(_, server)| server));
-        all.any(|server| server.settings.primary_slot_name.as_deref().is_some_and(|name| !name.is_empty()))
+        self.members()
+            .any(|(_, server)| server.settings.primary_slot_name.as_deref().is_some_and(|name| !name.is_empty()))
     }
 
     /// Returns the name of a member's slot on the candidate; empty if the standbys use no slots.
@@ -194,7 +151,7 @@ impl<'a> Failover<'a> {
         matching < crate::engines::postgres::sync::required_standbys(setting) as usize
     }
 
-    fn promotion(&self, answers: &ProbeAnswers<'_>) -> Promotion {
+    pub(super) fn promotion(&self) -> Promotion {
         let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
         let port = self.candidate.settings.port.clone().unwrap_or_else(|| "5432".to_owned());
         let address = (to.host.clone().unwrap_or_default(), port);
@@ -203,7 +160,7 @@ impl<'a> Failover<'a> {
         let members = self.siblings.iter().map(|(member, _)| member.pod.name.as_str()).chain(absent.iter().copied());
         let mut slots: Vec<String> = members.map(|pod| self.slot(pod)).filter(|slot| !slot.is_empty()).collect();
         slots.retain(|name| !self.candidate.slots.iter().any(|slot| slot.slot_name == *name));
-        let loss = self.data_loss(answers);
+        let loss = self.data_loss();
         let mut notes = vec!["unlogged tables are empty after a failover, as after a crash".to_owned()];
         if self.blocks_commits() {
             notes.push(format!(
@@ -222,7 +179,7 @@ impl<'a> Failover<'a> {
             format!("{} retains WAL for {} in the meantime: watch the free disk space", to.pod.name, list(&absent))
         });
         let clear_sync_standbys = self.blocks_commits().then(|| steps::set_synchronous_standby_names(to, ""));
-        let mut rejoin = rejoin(from, to, &self.candidate, &address, &self.slot(from));
+        let mut rejoin = rejoin(from, to, self.candidate, &address, &self.slot(from));
         if let (Some(wal_end), Known::Value(commits), false) =
             (self.candidate.wal_end(), &loss.transactions, self.request.accepts_any_loss)
         {
@@ -248,37 +205,27 @@ impl<'a> Failover<'a> {
     }
 
     /// Returns the unreplicated WAL and transactions, if measurable.
-    pub(in crate::engines) fn data_loss(&self, answers: &ProbeAnswers<'_>) -> DataLoss {
+    pub(in crate::engines) fn data_loss(&self) -> DataLoss {
         let age = self.candidate.replay_age_ms.and_then(|age| u64::try_from(age).ok());
         let estimate =
             age.map(|age| format!("the last transaction on {} is {} s old", self.candidate_name(), age / 1000));
         let read = |text: &str| {
             serde_json::from_str::<MeasuredLoss>(text).map_err(|error| answer::one_line(&error.to_string()))
         };
-        let outputs: Vec<_> = answers.outputs.to_vec();
-        let pod = answers.pods.iter().find(|pod| pod.meta.name == self.failed_primary.pod.0);
-        let output = |pod: &&Pod| answer::stdout_of(&outputs, pod, DATA_LOSS_PROBE);
-        let measured = match (&self.failed_primary.server, pod.map(output)) {
-            (None, _) | (_, None) => Err(self.failed_primary.why_unmeasurable()),
-            (Some(_), Some(output)) => output.and_then(read),
-        };
-        let (bytes, transactions) = match measured {
+        let loss = match self.measured_loss(DATA_LOSS_PROBE).and_then(read) {
             Ok(MeasuredLoss { from, end: Some(end), commits, waldump_message: _ }) => {
                 // The candidate may have received more WAL since.
                 let wal_end = self.candidate.wal_end().unwrap_or(from).max(from);
-                (Known::Value(end.0.saturating_sub(wal_end.0)), Known::Value(commits))
+                let bytes = Known::Value(end.0.saturating_sub(wal_end.0));
+                DataLoss { bytes, transactions: Known::Value(commits), estimate: None }
             }
             Ok(MeasuredLoss { waldump_message, .. }) => {
-                let why = format!(
-                    "end of WAL on {} not found: {}",
-                    self.failed_primary.pod,
-                    answer::one_line(&waldump_message)
-                );
-                (Known::unknown(why.clone()), Known::unknown(why))
+                let (pod, message) = (&self.failed_primary.pod, answer::one_line(&waldump_message));
+                DataLoss::unknown(format!("end of WAL on {pod} not found: {message}"))
             }
-            Err(why) => (Known::unknown(why.clone()), Known::unknown(why)),
+            Err(why) => DataLoss::unknown(why),
         };
-        DataLoss { bytes, transactions, estimate }
+        DataLoss { estimate, ..loss }
     }
 }
 
@@ -326,20 +273,18 @@ fn streams_from_non_candidate(server: &Server, candidate: &str) -> bool {
 }
 
 /// Right before the promotion: no standby streams from the old primary or has more WAL, and the candidate has replayed all received WAL.
-pub(super) fn ready_to_promote(check: &EngineCheck, candidate: &Server, answers: &ProbeAnswers<'_>) -> Verdict {
-    let (pod, from) = (check.param("pod"), check.param("from"));
+pub(super) fn ready_to_promote(pod: &str, candidate: &Server, from: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
     if !candidate.in_recovery {
         return Verdict::broken(format!("{pod} already accepts writes"));
     }
     let (Some(wal_end), Some(replayed)) = (candidate.wal_end(), candidate.replay_lsn) else {
         return Verdict::unknown(format!("WAL position of {pod} is unknown"));
     };
-    let others = answers.pods.iter().filter(|one| one.meta.name != pod && one.meta.name != from);
-    let others = others.map(|other| (other.meta.name.as_str(), server_state(answers, &other.meta.name)));
-    for (name, server) in others.chain([(pod, Ok(candidate.clone()))]) {
+    let others = probed_pods.except(pod).filter(|other| other.name() != from);
+    for (name, server) in others.map(|other| (other.name(), other.answer())).chain([(pod, Ok(candidate))]) {
         match server {
             Err(why) => return Verdict::unknown(format!("{name} does not respond ({why})")),
-            Ok(server) if streams_from_non_candidate(&server, pod) => {
+            Ok(server) if streams_from_non_candidate(server, pod) => {
                 return Verdict::not_yet(format!("{name} still reports a connection to {from}"));
             }
             Ok(server) if server.wal_end().and(server.timeline()).is_none() => {

@@ -18,45 +18,42 @@ mod unlogged;
 use self::names::SyncStandbys;
 pub(super) use self::steps::{create_slots, replicate_from, streams_from};
 use super::Server;
-use crate::engine::promotion::MemberAnswers;
-use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath};
-use crate::model::{Known, Objection, Pod, Probe, ProbeOutput};
+use super::topology::{Details, read_pods};
+use crate::engine::replication::{self, Replication};
+use crate::engine::{OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath};
+use crate::model::{Known, Probe};
 
 #[cfg(test)]
 mod tests;
 
-pub(super) use check::judge;
-pub(in crate::engines) use failover::{Failover, describe_data_loss};
+pub(in crate::engines) use check::PromotionCheck;
+pub(in crate::engines) use failover::describe_data_loss;
 pub(super) use repair::repair;
 pub(in crate::engines) use unlogged::check_unlogged_tables;
 
 /// Major versions on which the fast path's detection of the end of WAL was tested.
 const FAST_PATH_MAJORS: std::ops::RangeInclusive<u32> = 15..=17;
 
-/// The members of a switchover, with the state of each server.
-struct Switchover<'a> {
-    request: &'a PromotionRequest<'a>,
-    from: &'a MemberServer,
-    primary: Server,
-    candidate: Server,
-    siblings: Vec<(&'a MemberServer, Server)>,
-    /// The candidate's `application_name` on the primary, unless empty or the default `walreceiver`.
-    application_name: Option<String>,
+type Switchover<'a> = replication::Switchover<'a, Server>;
+pub(in crate::engines) type Failover<'a> = replication::Failover<'a, Server>;
+
+impl Replication for Server {
+    type Details = Details;
+
+    fn switchover(switchover: &Switchover<'_>) -> Promotion {
+        let mut promotion = switchover.promotion();
+        promotion.objections.extend(check_unlogged_tables(switchover.answers));
+        promotion
+    }
+
+    fn failover(failover: &Failover<'_>) -> Promotion {
+        Promotion::unless_refused(failover.objections(), || failover.promotion())
+    }
 }
 
 /// Plans the promotion of a standby.
 pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
-    if let OldPrimary::Failed(failed) = &request.old_primary {
-        return failover::promotion(answers, request, failed);
-    }
-    match Switchover::new(answers, request) {
-        Ok(switchover) => {
-            let mut promotion = switchover.promotion();
-            promotion.objections.extend(check_unlogged_tables(answers));
-            promotion
-        }
-        Err(objection) => Promotion { objections: vec![objection], ..Promotion::default() },
-    }
+    replication::plan(answers, request, &read_pods(answers.pods, answers.outputs))
 }
 
 /// Builds the probe for data that exists only on the old primary.
@@ -70,21 +67,7 @@ pub(in crate::engines) fn measure_data_loss(
     }
 }
 
-/// Reads the state of a pod's server.
-fn server_state(answers: &ProbeAnswers<'_>, pod: &str) -> Result<Server, String> {
-    let pod: &Pod = answers.pods.iter().find(|one| one.meta.name == pod).ok_or("pod not found")?;
-    let outputs: Vec<&ProbeOutput> = answers.outputs.to_vec();
-    Server::read(&outputs, pod)
-}
-
-impl<'a> Switchover<'a> {
-    fn new(answers: &ProbeAnswers<'_>, request: &'a PromotionRequest<'a>) -> Result<Self, Objection> {
-        let MemberAnswers { from, primary, candidate, siblings } =
-            request.read_all(|member| server_state(answers, &member.pod.name))?;
-        let application_name = names::application_name(answers, &primary, &request.candidate.pod.name);
-        Ok(Self { request, from, primary, candidate, siblings, application_name })
-    }
-
+impl Switchover<'_> {
     /// Whether the candidate is promoted without waiting for the old primary to restart, and why.
     fn choose_path(&self) -> (bool, String) {
         let from = &self.from.pod.name;

@@ -1,21 +1,8 @@
 //! Names of the members: as standbys, as replication slots, and in `synchronous_standby_names`.
 
 use super::Switchover;
-use crate::engine::ProbeAnswers;
 use crate::engines::postgres::server::Server;
 use crate::engines::postgres::sync::required_standbys;
-use crate::engines::postgres::topology::ProbedPod;
-
-/// Returns a standby's `application_name` on its primary; `None` if it is empty or the default `walreceiver`.
-pub(super) fn application_name(answers: &ProbeAnswers<'_>, primary: &Server, pod: &str) -> Option<String> {
-    let pod = answers.pods.iter().find(|one| one.meta.name == pod)?;
-    let probed = ProbedPod { pod, alias: None, server: Err(String::new()) };
-    let row = primary.standbys.iter().find(|row| {
-        row.application_name.as_deref().is_some_and(|name| probed.has_name(name))
-            || row.client_addr.as_deref().is_some_and(|address| probed.has_address(address))
-    })?;
-    row.application_name.clone().filter(|name| !name.is_empty() && name != "walreceiver")
-}
 
 /// The synchronous standbys of the new primary.
 pub(super) struct SyncStandbys {
@@ -30,14 +17,23 @@ pub(super) struct SyncStandbys {
 }
 
 impl Switchover<'_> {
+    /// Returns the candidate's `application_name` on the primary; `None` if it is empty or the default `walreceiver`.
+    pub(super) fn application_name(&self) -> Option<&str> {
+        let probed = self.probed_pod(&self.request.candidate)?;
+        let row = self.primary.standbys.iter().find(|row| {
+            row.application_name.as_deref().is_some_and(|name| probed.has_name(name))
+                || row.client_addr.as_deref().is_some_and(|address| probed.has_address(address))
+        })?;
+        row.application_name.as_deref().filter(|name| !name.is_empty() && *name != "walreceiver")
+    }
+
     pub(super) fn future_sync_standbys(&self) -> SyncStandbys {
         let current = || self.candidate.settings.synchronous_standby_names.clone();
         let setting = self.new_synchronous_standby_names().or_else(current).unwrap_or_default();
         let names = parse_standby_names(&setting);
         let is_named = |name: &str| names.iter().any(|one| one == "*" || one.eq_ignore_ascii_case(name));
         let connected = self.primary.standbys.iter().filter_map(|row| row.application_name.as_deref());
-        let siblings =
-            connected.filter(|name| self.application_name.as_deref() != Some(*name) && is_named(name)).count();
+        let siblings = connected.filter(|name| self.application_name() != Some(*name) && is_named(name)).count();
         SyncStandbys {
             required: if names.is_empty() { 0 } else { required_standbys(&setting) as usize },
             siblings: siblings.min(self.siblings.len()),
@@ -49,8 +45,8 @@ impl Switchover<'_> {
     /// Returns the old primary's `application_name` as a standby, in the style of the candidate's.
     pub(super) fn old_primary_application_name(&self) -> String {
         let (old, new) = (&self.from.pod.name, &self.request.candidate.pod.name);
-        match &self.application_name {
-            Some(name) if *name == new.replace('-', "_") => old.replace('-', "_"),
+        match self.application_name() {
+            Some(name) if name == new.replace('-', "_") => old.replace('-', "_"),
             Some(_) | None => old.clone(),
         }
     }
@@ -58,7 +54,7 @@ impl Switchover<'_> {
     /// Returns the slot for the old primary; `None` if the standbys use no slots.
     pub(super) fn old_primary_slot(&self) -> Option<String> {
         let uses_slot = |server: &Server| server.slot().is_some();
-        let any = uses_slot(&self.candidate) || self.siblings.iter().any(|(_, server)| uses_slot(server));
+        let any = uses_slot(self.candidate) || self.siblings.iter().any(|(_, server)| uses_slot(server));
         any.then(|| self.from.pod.name.replace('-', "_"))
     }
 
@@ -97,7 +93,7 @@ impl Switchover<'_> {
     /// candidate has that value already.
     pub(super) fn new_synchronous_standby_names(&self) -> Option<String> {
         let setting = self.primary.settings.synchronous_standby_names.as_deref()?.trim();
-        let new = match &self.application_name {
+        let new = match self.application_name() {
             Some(name) => replace_standby_name(setting, name, &self.old_primary_application_name()),
             None => setting.to_owned(),
         };

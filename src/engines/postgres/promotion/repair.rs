@@ -1,12 +1,13 @@
 //! Repairs streaming replication, so that all members stream from the given primary.
 
-use super::check::{check, is_streaming_from};
+use super::check::is_streaming_from;
 use super::eligibility::{check_no_repmgr, check_replay_active};
-use super::{failover, server_state, steps};
+use super::{PromotionCheck, failover, steps};
+use crate::engine::condition::Condition;
 use crate::engine::{MemberServer, ProbeAnswers, Promotion, RepairRequest};
 use crate::engines::postgres::server::Server;
+use crate::engines::postgres::topology::{ProbedPods, read_pods};
 use crate::model::{Objection, Rule, Verdict};
-use crate::plan::EngineCheck;
 
 /// Returns the steps that are missing; `None` if a member does not respond.
 pub(in crate::engines::postgres) fn repair(
@@ -14,9 +15,10 @@ pub(in crate::engines::postgres) fn repair(
     request: &RepairRequest<'_>,
 ) -> Option<Promotion> {
     let (to, name) = (&request.primary, request.primary.pod.name.as_str());
-    let (primary, standbys) = request.read_all(|member| server_state(answers, &member.pod.name).ok())?;
-    let is_detached = |(member, server): &&(&MemberServer, Server)| {
-        primary.in_recovery || !is_streaming_from(&member.pod.name, server, &primary, answers)
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    let (primary, standbys) = request.read_all(&probed_pods)?;
+    let is_detached = |(member, server): &&(&MemberServer, &Server)| {
+        primary.in_recovery || !is_streaming_from(&member.pod.name, server, primary, &probed_pods)
     };
     let detached: Vec<_> = standbys.iter().filter(is_detached).collect();
     let mut repair = Promotion::default();
@@ -24,16 +26,16 @@ pub(in crate::engines::postgres) fn repair(
         return Some(repair);
     }
     if primary.in_recovery {
-        let all = standbys.iter().map(|(member, server)| (*member, server)).chain([(to, &primary)]);
+        let all = standbys.iter().copied().chain([(to, primary)]);
         let upstreams =
             all.filter_map(|(member, server)| request.check_upstream(answers, member, server.primary_host.as_deref()));
-        repair.objections.extend(upstreams.chain(check_replay_active(name, &primary)));
+        repair.objections.extend(upstreams.chain(check_replay_active(name, primary)));
         repair.objections.extend(check_no_repmgr(request.workload));
-        if let Verdict::Fails(Objection { measured: why, .. }) = compare_wal(name, &primary, answers) {
+        if let Verdict::Fails(Objection { measured: why, .. }) = has_most_wal(name, primary, &probed_pods) {
             repair.objections.push(Rule::Lag.permanent(why).limit("the member with the most WAL must be promoted"));
         }
         let most_wal =
-            check("most-wal", &[("pod", name)], format!("all members are standbys, and none has more WAL than {name}"));
+            PromotionCheck::MostWal.of(name, format!("all members are standbys, and none has more WAL than {name}"));
         repair.promote.push(steps::promote_step(to, "another member", steps::promote(to), vec![most_wal]));
     }
     let slot = |server: &Server| server.settings.primary_slot_name.clone().unwrap_or_default();
@@ -45,13 +47,13 @@ pub(in crate::engines::postgres) fn repair(
     let address = (to.host.clone()?, primary.settings.port.clone()?);
     if let Some(fenced) = request.fenced {
         let uses_slots =
-            standbys.iter().map(|(_, server)| server).chain([&primary]).any(|server| !slot(server).is_empty());
+            standbys.iter().map(|(_, server)| *server).chain([primary]).any(|server| !slot(server).is_empty());
         let slot = uses_slots.then(|| fenced.pod.as_str().replace('-', "_"));
         repair.rejoin =
-            Some(failover::rejoin(fenced.pod.as_str(), to, &primary, &address, slot.as_deref().unwrap_or_default()));
+            Some(failover::rejoin(fenced.pod.as_str(), to, primary, &address, slot.as_deref().unwrap_or_default()));
         missing.extend(slot);
     }
-    missing.retain(|name| !has_slot(&primary, name));
+    missing.retain(|name| !has_slot(primary, name));
     repair.after.push(steps::keep_as_primary(to));
     repair.after.extend(steps::create_slots(to, &missing));
     repair
@@ -65,19 +67,15 @@ pub(in crate::engines::postgres) fn repair(
 }
 
 /// Holds if all members are standbys of the same database, and none has more WAL than the candidate.
-pub(super) fn has_most_wal(check: &EngineCheck, candidate: &Server, answers: &ProbeAnswers<'_>) -> Verdict {
-    compare_wal(check.param("pod"), candidate, answers)
-}
-
-fn compare_wal(name: &str, candidate: &Server, answers: &ProbeAnswers<'_>) -> Verdict {
+pub(super) fn has_most_wal(name: &str, candidate: &Server, probed_pods: &ProbedPods<'_>) -> Verdict {
     let history = |server: &Server| (server.system_identifier.clone(), server.timeline());
-    let compare = |other: &str| match server_state(answers, other) {
+    let compare = |other: &str| match probed_pods.answer_of(other) {
         Err(why) => Verdict::unknown(format!("{other} does not respond ({why})")),
         Ok(server) if !server.in_recovery => Verdict::broken(format!("{other} is the primary")),
         Ok(server) if server.wal_end().is_none() || server.replay_idle != Some(true) => {
             Verdict::not_yet(format!("{other} has not replayed all of its WAL"))
         }
-        Ok(server) if history(&server) != history(candidate) => {
+        Ok(server) if history(server) != history(candidate) => {
             Verdict::broken(format!("{other} and {name} have different timelines or system identifiers"))
         }
         Ok(server) if server.replay_lsn > candidate.replay_lsn => {
@@ -85,5 +83,5 @@ fn compare_wal(name: &str, candidate: &Server, answers: &ProbeAnswers<'_>) -> Ve
         }
         Ok(_) => Verdict::Holds,
     };
-    answers.pods.iter().map(|pod| compare(&pod.meta.name)).fold(Verdict::Holds, Verdict::and)
+    probed_pods.iter().map(|probed| compare(probed.name())).fold(Verdict::Holds, Verdict::and)
 }

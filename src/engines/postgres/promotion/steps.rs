@@ -1,7 +1,10 @@
 //! The steps of a switchover.
 
 use super::Switchover;
-use super::check::{check, slot_names, slots};
+use super::check::{PromotionCheck, slot_names, slots_dropped, slots_exist};
+use crate::engine::condition::Condition;
+use crate::engine::promotion::step;
+use crate::engine::removal::observed_undo;
 use crate::engine::{MemberServer, PromotionRequest};
 use crate::engines::postgres::operations;
 use crate::plan::{AppliedWhen, Check, Effect, Operation, Step, Timeout, Undo, When};
@@ -17,10 +20,6 @@ const STOP_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// Timeout until a standby streams from a new primary: it retries every 5 s.
 const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(120);
-
-fn step(effect: Effect, applied_when: AppliedWhen, ensures: Vec<Check>, undo: Undo, timeout: Timeout) -> Step {
-    Step { when: When::Always, requires: Vec::new(), effect, applied_when, ensures, undo, timeout }
-}
 
 /// The steps while the old primary still accepts writes.
 pub(super) fn before(switchover: &Switchover<'_>, fast: bool) -> Vec<Step> {
@@ -53,20 +52,12 @@ pub(in crate::engines::postgres) fn create_slots(to: &MemberServer, names: &[Str
         return None;
     }
     let arguments: Vec<&str> = names.iter().map(String::as_str).collect();
-    let (exist, slots_dropped) =
-        (slots("slots-exist", &to.pod.name, names), slots("slots-dropped", &to.pod.name, names));
+
     let describe = |verb: &str| format!("{verb} replication {} on {}", slot_names(names), to.pod.name);
-    Some(step(
-        to.command(describe("create"), operations::CREATE_SLOTS.with(&arguments)),
-        AppliedWhen::Observed(exist.clone()),
-        vec![exist],
-        Undo::by(
-            to.command(describe("drop"), operations::DROP_SLOTS.with(&arguments)),
-            AppliedWhen::Observed(slots_dropped.clone()),
-            vec![slots_dropped],
-        ),
-        SETTING_TIMEOUT,
-    ))
+    let drop = to.command(describe("drop"), operations::DROP_SLOTS.with(&arguments));
+    let create = to.command(describe("create"), operations::CREATE_SLOTS.with(&arguments));
+    let undo = observed_undo(drop, slots_dropped(&to.pod.name, names));
+    Some(Step::observed(create, slots_exist(&to.pod.name, names), undo, SETTING_TIMEOUT))
 }
 
 /// Prepares `synchronous_standby_names` of the candidate for the new roles.
@@ -105,7 +96,7 @@ fn configure_as_standby(switchover: &Switchover<'_>, fast: bool) -> Step {
         description: format!("configure {} to restart as a standby of {}", from.pod.name, to.pod.name),
     };
     let description = format!("configure {} as the primary, and restart it if it is a standby", from.pod.name);
-    let primary = check("primary", &[("pod", &from.pod.name)], format!("{} is the primary", from.pod.name));
+    let primary = PromotionCheck::Primary.of(&from.pod.name, format!("{} is the primary", from.pod.name));
     let undo =
         Undo::by(from.poll(description, operations::RESTORE_PRIMARY.with(&[])), AppliedWhen::Idempotent, vec![primary]);
     step(effect, AppliedWhen::Idempotent, Vec::new(), undo, REJOIN_TIMEOUT)
@@ -121,16 +112,18 @@ pub(super) fn candidate_address(switchover: &Switchover<'_>) -> (String, String)
 pub(super) fn stop(switchover: &Switchover<'_>) -> Vec<Step> {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let started = switchover.primary.started.unwrap_or_default().to_string();
-    let params = [("pod", from.pod.name.as_str()), ("candidate", to.pod.name.as_str()), ("started", started.as_str())];
     let description = format!("{} is a standby and {} has all of its WAL", from.pod.name, to.pod.name);
     let why = format!("the undo of the previous step restarts {} as the primary", from.pod.name);
     let stop = step(
         from.command(
             format!("shut down PostgreSQL on {}: its standbys receive all WAL first", from.pod.name),
-            operations::STOP.with(switchover.application_name.as_deref().as_slice()),
+            operations::STOP.with(switchover.application_name().as_slice()),
         ),
         AppliedWhen::Idempotent,
-        vec![check("restarted-as-standby", &params, description)],
+        vec![
+            PromotionCheck::RestartedAsStandby { candidate: to.pod.name.clone(), started }
+                .of(&from.pod.name, description),
+        ],
         Undo::NotNeeded { why },
         REJOIN_TIMEOUT,
     );
@@ -161,7 +154,7 @@ pub(super) fn promote_without_primary(request: &PromotionRequest<'_>, from: &str
         "{} has replayed all received WAL, no standby streams from {from}, no standby has more WAL",
         to.pod.name
     );
-    let received = check("ready-to-promote", &[("pod", &to.pod.name), ("from", from)], description);
+    let received = PromotionCheck::ReadyToPromote { from: from.to_owned() }.of(&to.pod.name, description);
     promote_step(to, from, promote(to), vec![received])
 }
 
@@ -176,14 +169,18 @@ pub(super) fn stop_and_promote(switchover: &Switchover<'_>) -> Step {
             from.pod.name, to.pod.name
         ),
     };
-    let params = [("pod", from.pod.name.as_str()), ("candidate", to.pod.name.as_str())];
     let description = format!("{} is the primary and {} streams from it", from.pod.name, to.pod.name);
-    promote_step(to, &from.pod.name, effect, vec![check("ready-to-stop", &params, description)])
+    promote_step(
+        to,
+        &from.pod.name,
+        effect,
+        vec![PromotionCheck::ReadyToStop { candidate: to.pod.name.clone() }.of(&from.pod.name, description)],
+    )
 }
 
 pub(super) fn promote_step(to: &MemberServer, from: &str, effect: Effect, requires: Vec<Check>) -> Step {
-    let is_primary = check("primary", &[("pod", &to.pod.name)], format!("{} is the primary", to.pod.name));
-    let is_standby = check("in-recovery", &[("pod", &to.pod.name)], format!("{} is a standby", to.pod.name));
+    let is_primary = PromotionCheck::Primary.of(&to.pod.name, format!("{} is the primary", to.pod.name));
+    let is_standby = PromotionCheck::InRecovery.of(&to.pod.name, format!("{} is a standby", to.pod.name));
     let description = format!("keep {} as a standby (restart it if necessary)", to.pod.name);
     let reversal = crate::plan::Reversal {
         effect: to.poll(description, operations::CANCEL_PROMOTION.with(&[])),
@@ -239,7 +236,7 @@ pub(in crate::engines::postgres) fn replicate_from(
 }
 
 pub(in crate::engines::postgres) fn streams_from(pod: &str, primary: &str) -> Check {
-    check("streams-from", &[("pod", pod), ("primary", primary)], format!("{pod} streams from {primary}"))
+    PromotionCheck::StreamsFrom { primary: primary.to_owned() }.of(pod, format!("{pod} streams from {primary}"))
 }
 
 /// Waits for the old primary to restart as a standby; if it accepts writes, it is stopped.
@@ -260,7 +257,7 @@ fn wait_for_rejoin(switchover: &Switchover<'_>) -> Step {
 /// Holds when there is one primary and all other members stream from it.
 pub(super) fn all_stream_from(primary: &str) -> Check {
     let description = format!("{primary} is the only primary and all other members stream from it");
-    check("all-streaming", &[("primary", primary)], description)
+    PromotionCheck::AllStreaming.of(primary, description)
 }
 
 /// Removes the configuration with which a primary would restart as a standby.
@@ -280,11 +277,11 @@ pub(super) fn keep_as_primary(primary: &MemberServer) -> Step {
 pub(super) fn clean_up_standby(from: &MemberServer, names: &[String], done: Check) -> Step {
     let operation = operations::CLEAN_UP_STANDBY.with(&names.iter().map(String::as_str).collect::<Vec<_>>());
     let dropped = if names.is_empty() { String::new() } else { format!(" and {}", slot_names(names)) };
-    let slots_dropped = (!names.is_empty()).then(|| slots("slots-dropped", &from.pod.name, names));
+    let are_dropped = (!names.is_empty()).then(|| slots_dropped(&from.pod.name, names));
     step(
         from.command(format!("remove the temporary read-only setting{dropped} from {}", from.pod.name), operation),
         AppliedWhen::Idempotent,
-        slots_dropped.into_iter().chain([done]).collect(),
+        are_dropped.into_iter().chain([done]).collect(),
         Undo::NotNeeded { why: "the switchover is complete".to_owned() },
         REPLICATION_TIMEOUT,
     )

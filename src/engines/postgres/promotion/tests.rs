@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::{check, promotion};
+use super::promotion;
 use crate::engine::{
     FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath,
 };
-use crate::engines::postgres::{ENGINE, probe};
+use crate::engines::postgres::{ENGINE, server};
 use crate::engines::tests::{pod, probe_stdout, recorded};
 use crate::model::{Allow, ContainerSpec, Known, ObjectionKind, Pod, ProbeOutput, Rule, Verdict, Workload};
 use crate::plan::{Check, Effect, EngineCheck, ObjectRef, Undo};
@@ -42,7 +42,7 @@ impl Scene {
         let pods: Vec<Pod> = NAMES.map(pod).to_vec();
         let pods: Vec<&Pod> = pods.iter().collect();
         let mut outputs: Vec<ProbeOutput> =
-            NAMES.iter().zip(&self.0).map(|(name, state)| probe_stdout(name, probe::ID, &state.to_string())).collect();
+            NAMES.iter().zip(&self.0).map(|(name, state)| probe_stdout(name, server::ID, &state.to_string())).collect();
         outputs.extend(self.1.iter().map(|loss_output| probe_stdout("db-0", "postgres-remains", loss_output)));
         let outputs: Vec<&ProbeOutput> = outputs.iter().collect();
         let topology = ENGINE.read(&Workload::default(), &pods, &outputs);
@@ -113,7 +113,7 @@ impl Scene {
 
     fn judge(&self, code: &str, params: &[(&str, &str)]) -> Verdict {
         let check = EngineCheck::new(code, params, "");
-        self.with_answers(|answers| check::judge(&check, answers)).expect("a check of a switchover")
+        self.with_answers(|answers| ENGINE.judge(&check, answers))
     }
 }
 
@@ -189,16 +189,16 @@ fn candidates_that_are_unfit_as_primary_are_refused() {
         ("replicating", 1, "/wal_receiver", json!(null)),
         ("clusters", 1, "/system_identifier", json!("1")),
         ("clusters", 1, "/system_identifier", json!(null)),
-        ("timeline", 1, "/wal_receiver/received_tli", json!(99)),
+        ("history", 1, "/wal_receiver/received_tli", json!(99)),
         ("settings", 1, "/settings/max_connections", json!("50")),
         ("settings", 1, "/settings/max_connections", json!("150")),
         ("settings", 2, "/settings/max_worker_processes", json!("4")),
         ("settings", 1, "/settings/default_transaction_read_only", json!("on")),
         ("settings", 1, "/settings/max_wal_senders", json!("1")),
-        ("slots", 1, "/settings/max_replication_slots", json!("1")),
+        ("settings", 1, "/settings/max_replication_slots", json!("1")),
         ("subscribers", 0, "/slots/0/slot_type", json!("logical")),
         ("backup", 0, "/standbys/1/state", json!("backup")),
-        ("version", 0, "/settings/server_version_num", json!("110009")),
+        ("settings", 0, "/settings/server_version_num", json!("110009")),
     ];
     for (code, server, path, value) in cases {
         let refused = Scene::new().with(server, path, value.clone()).objection_codes();
@@ -231,7 +231,7 @@ fn synchronous_standby_names_that_would_make_commits_hang_are_refused() {
     assert_eq!(rule("ANY 1 (\"db-1\", \"db-2\")").objection_codes(), [""; 0]);
     assert_eq!(rule("*").objection_codes(), [""; 0]);
     assert_eq!(rule("\"db-1\"").objection_codes(), [""; 0], "the old primary replaces the candidate");
-    assert_eq!(rule("2 (\"db-1\", elsewhere)").objection_codes(), ["syncStandby"]);
+    assert_eq!(rule("2 (\"db-1\", elsewhere)").objection_codes(), ["minReplicas"]);
     let planned = rule("\"db-1\"").promotion(SwitchoverPath::Auto, "postgres:17");
     assert!(
         step_descriptions(&planned).contains(&"set synchronous_standby_names = '\"db-0\"' on db-1".to_owned()),
@@ -270,11 +270,10 @@ fn the_old_primary_is_fenced_once_the_candidate_has_all_of_its_wal() {
 
 #[test]
 fn a_switchover_ends_with_one_primary_that_all_others_stream_from() {
-    assert_eq!(Scene::new().judge("all-streaming", &[("primary", "db-0")]), Verdict::Holds);
-    let two = Scene::new().with(2, "/in_recovery", json!(false)).judge("all-streaming", &[("primary", "db-0")]);
+    assert_eq!(Scene::new().judge("all-streaming", &[("pod", "db-0")]), Verdict::Holds);
+    let two = Scene::new().with(2, "/in_recovery", json!(false)).judge("all-streaming", &[("pod", "db-0")]);
     assert_eq!(two, Verdict::broken("db-2 accepts writes: there are two primaries"));
-    let disconnected =
-        Scene::new().with(2, "/wal_receiver", json!(null)).judge("all-streaming", &[("primary", "db-0")]);
+    let disconnected = Scene::new().with(2, "/wal_receiver", json!(null)).judge("all-streaming", &[("pod", "db-0")]);
     assert!(disconnected.is(ObjectionKind::Transient), "{disconnected:?}");
     assert!(matches!(Scene::new().judge("ready-to-stop", &[("pod", "db-0"), ("candidate", "db-1")]), Verdict::Holds));
     let gone = Scene::new().with(0, "/in_recovery", json!(true));
@@ -342,8 +341,8 @@ fn a_failover_needs_the_standby_with_the_most_wal_and_a_stopped_primary() {
     let codes = |scene: Scene, node_ready| -> Vec<_> {
         scene.failover(LOSS_OUTPUT, node_ready).objections.iter().map(|objection| objection.rule.code()).collect()
     };
-    assert_eq!(codes(without_primary().with(2, "/replay_lsn", json!("0/5000108")), true), ["behind"]);
-    assert_eq!(codes(without_primary().with(2, "/recovery_timeline", json!(9)), true), ["behind"]);
+    assert_eq!(codes(without_primary().with(2, "/replay_lsn", json!("0/5000108")), true), ["lag"]);
+    assert_eq!(codes(without_primary().with(2, "/recovery_timeline", json!(9)), true), ["lag"]);
     assert_eq!(codes(without_primary().with(1, "/replay_paused", json!(true)), true), ["replicating"]);
     assert_eq!(codes(without_primary().with(2, "/settings/max_connections", json!("50")), true), ["settings"]);
     assert_eq!(codes(without_primary().with(2, "/system_identifier", json!("1")), true), ["clusters"]);
@@ -352,11 +351,15 @@ fn a_failover_needs_the_standby_with_the_most_wal_and_a_stopped_primary() {
         let timeline = receiver["received_tli"].clone();
         without_primary().with(2, "/wal_receiver", receiver).with(1, "/recovery_timeline", timeline)
     };
-    assert_eq!(codes(receiving(), false), ["alive"], "a node that is down cannot confirm that it has stopped");
-    assert_eq!(codes(receiving(), true), ["alive"]);
+    assert_eq!(
+        codes(receiving(), false),
+        ["primaryResponds"],
+        "a node that is down cannot confirm that it has stopped"
+    );
+    assert_eq!(codes(receiving(), true), ["primaryRunning"]);
     let can_override = |node_ready| receiving().failover("", node_ready).objections[0].can_be_overridden();
     assert!(can_override(true) && !can_override(false), "only a kubelet that runs can stop it");
-    assert_eq!(codes(without_primary().with(1, "/settings/server_version_num", json!("120022")), true), ["version"]);
+    assert_eq!(codes(without_primary().with(1, "/settings/server_version_num", json!("120022")), true), ["settings"]);
 }
 
 #[test]

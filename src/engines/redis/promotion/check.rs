@@ -1,40 +1,90 @@
 //! Builds and judges the checks of a switchover or failover.
 
+use serde::{Deserialize, Serialize};
+
 use super::sentinel_switchover::FENCE_REPLICAS;
+use crate::engine::condition::Condition;
 use crate::engine::{MemberServer, ProbeAnswers};
 use crate::engines::redis::sentinel::MonitoredMaster;
 use crate::engines::redis::server::Server;
-use crate::engines::redis::topology::{ProbedPod, is_cluster};
+use crate::engines::redis::topology::{ProbedPod, ProbedPods, is_cluster, is_managed, read_pods};
 use crate::model::{Known, Verdict};
-use crate::plan::{Check, EngineCheck};
+use crate::plan::Check;
+
+/// The checks of a switchover, a failover and a repair.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "code", rename_all = "kebab-case")]
+pub(in crate::engines::redis) enum PromotionCheck {
+    IsMaster,
+    Promoted {
+        from: String,
+    },
+    Fenced,
+    Priority {
+        priority: String,
+    },
+    /// `processes` are run IDs, separated by blanks.
+    AllCaughtUp {
+        processes: String,
+    },
+    ReplicatesFrom {
+        master: String,
+    },
+    /// With its replication ID, offset and run ID when the plan was made. The planner knows this code and `minimum`.
+    HasData {
+        id: String,
+        minimum: String,
+        process: String,
+    },
+    MostAdvanced {
+        from: String,
+    },
+    /// `discarded` are pods, separated by blanks.
+    HighestOffset {
+        discarded: String,
+    },
+    /// For the sentinel of one pod, or for all.
+    Preferred {
+        priority: String,
+        sentinel: Option<String>,
+    },
+    /// The planner knows this code.
+    ReportedAsMaster {
+        sentinel: Option<String>,
+        only: Option<Only>,
+    },
+}
+
+/// The sentinels that count.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(in crate::engines::redis) enum Only {
+    Responding,
+}
 
 /// Builds the check that a member is the master: the only one, or in a cluster that of its slots.
 pub(super) fn is_master(member: &MemberServer) -> Check {
     let pod = &member.pod.name;
-    Check::Engine(EngineCheck::new("is-master", &[("pod", pod)], format!("{pod} is the master")))
+    PromotionCheck::IsMaster.of(pod, format!("{pod} is the master"))
 }
 
 /// Builds the check that a member is a master, and that only the old master `from` may be one too.
 pub(super) fn is_promoted(member: &MemberServer, from: &str) -> Check {
     let pod = &member.pod.name;
-    Check::Engine(EngineCheck::new("promoted", &[("pod", pod), ("from", from)], format!("{pod} is promoted")))
+    PromotionCheck::Promoted { from: from.to_owned() }.of(pod, format!("{pod} is promoted"))
 }
 
 /// Builds the check that an old master refuses writes, or is a replica.
 pub(super) fn is_fenced(member: &MemberServer) -> Check {
     let pod = &member.pod.name;
-    Check::Engine(EngineCheck::new("fenced", &[("pod", pod)], format!("{pod} refuses writes")))
+    PromotionCheck::Fenced.of(pod, format!("{pod} refuses writes"))
 }
 
 /// Builds the check that all other members are replicas with all data of a fenced master. The fencing waits for `servers`.
 pub(super) fn all_caught_up<'s>(master: &MemberServer, servers: impl Iterator<Item = &'s Server>) -> Check {
     let processes = servers.filter_map(|server| server.run_id.as_deref()).collect::<Vec<_>>().join(" ");
     let pod = &master.pod.name;
-    Check::Engine(EngineCheck::new(
-        "all-caught-up",
-        &[("pod", pod), ("processes", &processes)],
-        format!("all replicas have the data of {pod}"),
-    ))
+    PromotionCheck::AllCaughtUp { processes }.of(pod, format!("all replicas have the data of {pod}"))
 }
 
 /// Builds the check that a member replicates from another one.
@@ -44,141 +94,105 @@ pub(super) fn replicates_from(member: &MemberServer, master: &MemberServer) -> C
 
 /// Builds the same check by name: the pod may not exist yet.
 pub(super) fn pod_replicates_from(pod: &str, master: &MemberServer) -> Check {
-    let master = master.pod.name.as_str();
-    let description = format!("{pod} replicates from {master}");
-    Check::Engine(EngineCheck::new("replicates-from", &[("pod", pod), ("master", master)], description))
+    let master = &master.pod.name;
+    PromotionCheck::ReplicatesFrom { master: master.clone() }.of(pod, format!("{pod} replicates from {master}"))
 }
 
 /// Builds the check that no replica is connected to the failed master, and that none is ahead of this one.
 pub(super) fn is_most_advanced(member: &MemberServer, from: &str) -> Check {
-    let pod = member.pod.name.as_str();
+    let pod = &member.pod.name;
     let description = format!("no replica is connected to {from}, and none is ahead of {pod}");
-    Check::Engine(EngineCheck::new("most-advanced", &[("pod", pod), ("from", from)], description))
+    PromotionCheck::MostAdvanced { from: from.to_owned() }.of(pod, description)
 }
 
 /// Builds the check that a candidate has not restarted without its data: its replicas would resync from it.
 pub(super) fn has_data(member: &MemberServer, server: &Server) -> Check {
-    let pod = member.pod.name.as_str();
-    let offset = server.offset.to_string();
-    let params = [
-        ("pod", pod),
-        ("id", &server.replication_id),
-        (EngineCheck::MINIMUM, &offset),
-        ("process", server.run_id.as_deref().unwrap_or_default()),
-    ];
-    Check::Engine(EngineCheck::new(EngineCheck::HAS_DATA, &params, format!("{pod} has its data")))
+    let (pod, process) = (&member.pod.name, server.run_id.clone().unwrap_or_default());
+    let (id, minimum) = (server.replication_id.clone(), server.offset.to_string());
+    PromotionCheck::HasData { id, minimum, process }.of(pod, format!("{pod} has its data"))
 }
 
 /// Builds the check that all members are replicas, and that none is ahead of this one, except for those whose data is discarded.
 pub(super) fn has_highest_offset(member: &MemberServer, discarded: &[&str]) -> Check {
-    let pod = member.pod.name.as_str();
-    Check::Engine(EngineCheck::new(
-        "highest-offset",
-        &[("pod", pod), ("discarded", &discarded.join(" "))],
-        format!("no member is a master or ahead of {pod}"),
-    ))
+    let (pod, discarded) = (&member.pod.name, discarded.join(" "));
+    PromotionCheck::HighestOffset { discarded }.of(pod, format!("no member is a master or ahead of {pod}"))
 }
 
 /// Builds the check that a replica still has a priority, which a restart may reset.
 pub(super) fn has_priority(member: &MemberServer, priority: &str) -> Check {
     let pod = &member.pod.name;
-    Check::Engine(EngineCheck::new(
-        "priority",
-        &[("pod", pod), ("priority", priority)],
-        format!("{pod} has replica-priority {priority}"),
-    ))
+    PromotionCheck::Priority { priority: priority.to_owned() }.of(pod, format!("{pod} has replica-priority {priority}"))
 }
 
 /// Builds the check that all sentinels would promote a member first.
 pub(super) fn sentinels_prefer(member: &MemberServer, priority: &str) -> Check {
-    let pod = &member.pod.name;
-    let description = format!("all sentinels prefer {pod} in a failover");
-    Check::Engine(EngineCheck::new("preferred", &[("pod", pod), ("priority", priority)], description))
+    let (pod, priority) = (&member.pod.name, priority.to_owned());
+    PromotionCheck::Preferred { priority, sentinel: None }.of(pod, format!("all sentinels prefer {pod} in a failover"))
 }
 
 /// Builds the check that the sentinel of one pod would promote a member first.
 pub(super) fn sentinel_prefers(member: &MemberServer, priority: &str, sentinel: &str) -> Check {
-    let pod = member.pod.name.as_str();
+    let pod = &member.pod.name;
     let description = format!("the sentinel of {sentinel} prefers {pod} in a failover");
-    let params = [("pod", pod), ("priority", priority), ("sentinel", sentinel)];
-    Check::Engine(EngineCheck::new("preferred", &params, description))
+    PromotionCheck::Preferred { priority: priority.to_owned(), sentinel: Some(sentinel.to_owned()) }
+        .of(pod, description)
 }
 
 /// Builds the check that the sentinel of one pod reports a member as the master, and runs no failover.
 pub(super) fn sentinel_reports_master(member: &MemberServer, sentinel: &str) -> Check {
-    let pod = member.pod.name.as_str();
+    let pod = &member.pod.name;
     let description = format!("the sentinel of {sentinel} reports {pod} as the master");
-    Check::Engine(EngineCheck::new(
-        EngineCheck::REPORTED_AS_PRIMARY,
-        &[("pod", pod), ("sentinel", sentinel)],
-        description,
-    ))
+    PromotionCheck::ReportedAsMaster { sentinel: Some(sentinel.to_owned()), only: None }.of(pod, description)
 }
 
 /// Builds the check that no sentinel that responds reports another master, or runs a failover.
 pub(super) fn is_not_being_replaced(member: &MemberServer) -> Check {
-    let pod = member.pod.name.as_str();
-    let params = [("pod", pod), ("only", "responding")];
-    Check::Engine(EngineCheck::new(
-        EngineCheck::REPORTED_AS_PRIMARY,
-        &params,
-        format!("no sentinel is replacing {pod}"),
-    ))
+    let (pod, only) = (&member.pod.name, Some(Only::Responding));
+    PromotionCheck::ReportedAsMaster { sentinel: None, only }.of(pod, format!("no sentinel is replacing {pod}"))
 }
 
 /// Builds the check that all sentinels report a member as the master, and run no failover.
 pub(super) fn sentinels_report_master(member: &MemberServer) -> Check {
     let pod = &member.pod.name;
-    Check::Engine(EngineCheck::new(
-        EngineCheck::REPORTED_AS_PRIMARY,
-        &[("pod", pod)],
-        format!("all sentinels report {pod} as the master"),
-    ))
+    let description = format!("all sentinels report {pod} as the master");
+    PromotionCheck::ReportedAsMaster { sentinel: None, only: None }.of(pod, description)
 }
 
-/// Judges a check of a switchover; `None` for any other check.
-pub(in crate::engines::redis) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Option<Verdict> {
-    let judge: fn(&EngineCheck, &ProbedPod<'_>, &[ProbedPod<'_>]) -> Verdict = match check.code.as_str() {
-        "is-master" => judge_master,
-        "promoted" => judge_promoted,
-        "fenced" => judge_fenced,
-        "priority" => judge_priority,
-        "all-caught-up" => judge_all_caught_up,
-        "replicates-from" => judge_replicates_from,
-        EngineCheck::HAS_DATA => judge_has_data,
-        "most-advanced" => judge_most_advanced,
-        "highest-offset" => judge_highest_offset,
-        "preferred" => {
-            |check, probed, all| judge_sentinels(check, all, |monitored| is_preferred(check, probed, monitored))
-        }
-        EngineCheck::REPORTED_AS_PRIMARY => {
-            |check, probed, all| judge_sentinels(check, all, |monitored| reports_master(probed, monitored))
-        }
-        _ => return None,
-    };
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    let pod = check.param("pod");
-    let Some(probed) = probed_pods.iter().find(|one| one.name() == pod) else {
-        return Some(Verdict::unknown(format!("pod {pod} not found")));
-    };
-    Some(match &probed.server {
-        Ok(_) => judge(check, probed, &probed_pods),
-        Err(why) => Verdict::unknown(format!("{pod} does not respond ({why})")),
-    })
+impl Condition for PromotionCheck {
+    fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
+        let all = &read_pods(answers.pods, answers.outputs);
+        all.judge(pod, |probed, server| match self {
+            Self::IsMaster => judge_master(probed, all),
+            Self::Promoted { from } => judge_promoted(probed, from, all),
+            Self::Fenced => judge_fenced(probed),
+            Self::Priority { priority } => judge_priority(probed, priority),
+            Self::AllCaughtUp { processes } => judge_all_caught_up(probed, processes, all),
+            Self::ReplicatesFrom { master } => judge_replicates_from(probed, master, all),
+            Self::HasData { id, minimum, process } => judge_has_data(pod, server, id, minimum, process, all),
+            Self::MostAdvanced { from } => judge_most_advanced(probed, server, from, all),
+            Self::HighestOffset { discarded } => judge_highest_offset(probed, discarded, all),
+            Self::Preferred { priority, sentinel } => {
+                judge_sentinels(sentinel.as_deref(), None, all, |monitored| is_preferred(probed, priority, monitored))
+            }
+            Self::ReportedAsMaster { sentinel, only } => {
+                judge_sentinels(sentinel.as_deref(), only.as_ref(), all, |monitored| reports_master(probed, monitored))
+            }
+        })
+    }
 }
 
 /// Judges the state that all sentinels report, or only the one that the check names.
 fn judge_sentinels(
-    check: &EngineCheck,
-    probed_pods: &[ProbedPod<'_>],
+    named: Option<&str>,
+    only: Option<&Only>,
+    probed_pods: &ProbedPods<'_>,
     judge: impl Fn(&MonitoredMaster) -> Result<(), String>,
 ) -> Verdict {
-    let named = check.param("sentinel");
     let one = |probed: &ProbedPod<'_>| {
         let not_yet = |why: String| Verdict::not_yet(format!("the sentinel of {} {why}", probed.name()));
-        match &probed.sentinel {
+        match &probed.details.sentinel {
             None => Verdict::Holds,
-            Some(Err(_)) if check.param("only") == "responding" => Verdict::Holds,
+            Some(Err(_)) if matches!(only, Some(Only::Responding)) => Verdict::Holds,
             Some(Err(why)) => not_yet(format!("does not respond ({why})")),
             Some(Ok(all)) if all.is_empty() => not_yet("monitors no master".to_owned()),
             Some(Ok(all)) => match all.iter().try_for_each(&judge) {
@@ -187,22 +201,21 @@ fn judge_sentinels(
             },
         }
     };
-    let selected = probed_pods.iter().filter(|probed| named.is_empty() || probed.name() == named);
+    let selected = probed_pods.iter().filter(|probed| named.is_none_or(|named| probed.name() == named));
     selected.map(one).fold(Verdict::Holds, Verdict::and)
 }
 
-fn is_preferred(check: &EngineCheck, probed: &ProbedPod<'_>, monitored: &MonitoredMaster) -> Result<(), String> {
+fn is_preferred(probed: &ProbedPod<'_>, priority: &str, monitored: &MonitoredMaster) -> Result<(), String> {
     let replica = monitored.replicas.iter().find(|address| probed.is_host(&address.host));
     match replica.and_then(|address| address.priority) {
-        Some(priority) if priority.to_string() == check.param("priority") => Ok(()),
-        Some(priority) => Err(format!("still reports priority {priority} for {}", probed.name())),
+        Some(listed) if listed.to_string() == priority => Ok(()),
+        Some(listed) => Err(format!("still reports priority {listed} for {}", probed.name())),
         None => Err(format!("does not list {}", probed.name())),
     }
 }
 
-fn judge_priority(check: &EngineCheck, probed: &ProbedPod<'_>, _: &[ProbedPod<'_>]) -> Verdict {
-    let other =
-        probed.server().and_then(|server| server.priority).filter(|own| own.to_string() != check.param("priority"));
+fn judge_priority(probed: &ProbedPod<'_>, priority: &str) -> Verdict {
+    let other = probed.server().and_then(|server| server.priority).filter(|own| own.to_string() != priority);
     other.map_or(Verdict::Holds, |own| {
         Verdict::broken(format!(
             "replica-priority of {} is {own} again: the sentinels may promote another replica",
@@ -219,8 +232,8 @@ fn reports_master(probed: &ProbedPod<'_>, monitored: &MonitoredMaster) -> Result
     if same { Ok(()) } else { Err(format!("reports {} as the master", monitored.master.host)) }
 }
 
-fn judge_master(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let pod = check.param("pod");
+fn judge_master(probed: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>) -> Verdict {
+    let pod = probed.name();
     if !probed.is_master() {
         return Verdict::not_yet(format!("{pod} is a replica"));
     }
@@ -234,9 +247,9 @@ fn judge_master(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[Prob
     }
 }
 
-fn judge_promoted(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+fn judge_promoted(probed: &ProbedPod<'_>, from: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
     let pod = probed.name();
-    match probed_pods.iter().find(|other| other.is_master() && ![pod, check.param("from")].contains(&other.name())) {
+    match probed_pods.iter().find(|other| other.is_master() && ![pod, from].contains(&other.name())) {
         Some(other) => Verdict::broken(format!("the sentinels have promoted {}, not {pod}", other.name())),
         None if probed.is_master() => Verdict::Holds,
         None => Verdict::not_yet(format!("{pod} is a replica")),
@@ -244,7 +257,7 @@ fn judge_promoted(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[Pr
 }
 
 /// A restart ends the fence, and so does `min-replicas-max-lag 0`: the server then no longer counts its good replicas.
-fn judge_fenced(_: &EngineCheck, probed: &ProbedPod<'_>, _: &[ProbedPod<'_>]) -> Verdict {
+fn judge_fenced(probed: &ProbedPod<'_>) -> Verdict {
     let Some(master) = probed.server().filter(|_| probed.is_master()) else { return Verdict::Holds };
     match &master.min_replicas {
         Known::Value(FENCE_REPLICAS) if master.good_replicas.is_some() => Verdict::Holds,
@@ -257,9 +270,8 @@ fn judge_fenced(_: &EngineCheck, probed: &ProbedPod<'_>, _: &[ProbedPod<'_>]) ->
 
 /// Messages and expiring keys still increase the offset of a fenced master, so the offsets may never be equal. They are needed only for
 /// a replica that has restarted or lost its connection: all others have acknowledged the last write in `fence.sh`.
-fn judge_all_caught_up(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let is_same_process =
-        |server: &Server| check.param("processes").split(' ').any(|id| Some(id) == server.run_id.as_deref());
+fn judge_all_caught_up(probed: &ProbedPod<'_>, processes: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
+    let is_same_process = |server: &Server| processes.split(' ').any(|id| Some(id) == server.run_id.as_deref());
     let has_acknowledged = |master: &Server, replica: &Server| {
         is_same_process(master)
             && is_same_process(replica)
@@ -272,18 +284,13 @@ fn judge_all_caught_up(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods:
         Some((master, replica)) if has_acknowledged(master, replica) => Verdict::Holds,
         Some(_) => Verdict::not_yet(format!("{} has not caught up", other.name())),
     };
-    probed_pods.iter().filter(|other| other.name() != probed.name()).map(compare).fold(Verdict::Holds, Verdict::and)
+    probed_pods.except(probed.name()).map(compare).fold(Verdict::Holds, Verdict::and)
 }
 
-/// Whether Sentinel or Redis Cluster demotes a master that returns after a failover.
-fn is_managed(probed_pods: &[ProbedPod<'_>]) -> bool {
-    is_cluster(probed_pods) || probed_pods.iter().any(|probed| probed.sentinel.is_some())
-}
-
-fn judge_replicates_from(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let (pod, master) = (check.param("pod"), check.param("master"));
+fn judge_replicates_from(probed: &ProbedPod<'_>, master: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
+    let pod = probed.name();
     let upstream = probed.server().and_then(|server| server.upstream.as_ref());
-    let master_pod = probed_pods.iter().find(|one| one.name() == master);
+    let master_pod = probed_pods.named(master);
     match (upstream, master_pod) {
         (None, _) if is_managed(probed_pods) => Verdict::not_yet(format!("{pod} is still a master")),
         (None, _) => Verdict::broken(format!("{pod} is a master, although {master} is the master")),
@@ -297,26 +304,27 @@ fn judge_replicates_from(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pod
 }
 
 /// A restart changes the run ID and the replication ID. An RDB file keeps the old ID, but it may be older than the data of the others.
-fn judge_has_data(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let Some(server) = probed.server() else { return Verdict::unknown(format!("{} does not respond", probed.name())) };
-    let id = check.param("id");
-    let offsets = probed_pods
-        .iter()
-        .filter_map(ProbedPod::server)
-        .filter(|other| other.replication_id == id)
-        .map(|other| other.offset);
-    let newest = offsets.chain(check.param(EngineCheck::MINIMUM).parse().ok()).max();
+fn judge_has_data(
+    pod: &str,
+    server: &Server,
+    id: &str,
+    minimum: &str,
+    process: &str,
+    probed_pods: &ProbedPods<'_>,
+) -> Verdict {
+    let offsets = probed_pods.servers().filter(|other| other.replication_id == id).map(|other| other.offset);
+    let newest = offsets.chain(minimum.parse().ok()).max();
     let has_history = server.replication_id == id
         || server.previous_history.as_ref().is_some_and(|(previous, end)| previous == id && Some(*end) > newest);
-    let is_same_process = server.run_id.as_deref() == Some(check.param("process"));
+    let is_same_process = server.run_id.as_deref() == Some(process);
     if is_same_process || has_history || server.has_aof && server.keys.value().is_some_and(|keys| *keys > 0) {
         return Verdict::Holds;
     }
-    Verdict::broken(format!("{} has restarted, and may have lost data that other members still have", probed.name()))
+    Verdict::broken(format!("{pod} has restarted, and may have lost data that other members still have"))
 }
 
-fn judge_highest_offset(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let is_discarded = |other: &ProbedPod<'_>| check.param("discarded").split(' ').any(|name| name == other.name());
+fn judge_highest_offset(probed: &ProbedPod<'_>, discarded: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
+    let is_discarded = |other: &ProbedPod<'_>| discarded.split(' ').any(|name| name == other.name());
     let compare = |other: &ProbedPod<'_>| match (probed.server(), other.server()) {
         (Some(candidate), Some(server))
             if !other.is_master() && (is_discarded(other) || super::repair::contains(candidate, server)) =>
@@ -329,9 +337,13 @@ fn judge_highest_offset(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods
     probed_pods.iter().map(compare).fold(Verdict::Holds, Verdict::and)
 }
 
-fn judge_most_advanced(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let (pod, from) = (check.param("pod"), check.param("from"));
-    let Some(candidate) = probed.server() else { return Verdict::unknown(format!("{pod} does not respond")) };
+fn judge_most_advanced(
+    probed: &ProbedPod<'_>,
+    candidate: &Server,
+    from: &str,
+    probed_pods: &ProbedPods<'_>,
+) -> Verdict {
+    let pod = probed.name();
     if candidate.upstream.is_none() {
         return Verdict::broken(format!("{pod} is a master already"));
     }
@@ -354,10 +366,23 @@ fn judge_most_advanced(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods:
     // In a cluster, only the replicas of the same master count.
     let master = |probed: &ProbedPod<'_>| probed.node().and_then(|node| node.master.clone());
     let in_same_shard = |other: &&ProbedPod<'_>| !is_cluster(probed_pods) || master(other) == master(probed);
-    probed_pods
-        .iter()
-        .filter(|other| other.name() != from)
-        .filter(in_same_shard)
-        .map(one)
-        .fold(Verdict::Holds, Verdict::and)
+    probed_pods.except(from).filter(in_same_shard).map(one).fold(Verdict::Holds, Verdict::and)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::EngineCheck;
+
+    #[test]
+    fn the_planner_finds_the_checks_that_it_knows() {
+        let has_data = PromotionCheck::HasData { id: String::new(), minimum: "7".to_owned(), process: String::new() };
+        let reported = PromotionCheck::ReportedAsMaster { sentinel: None, only: None };
+        let [Check::Engine(has_data), Check::Engine(reported)] = [has_data, reported].map(|one| one.of("db-1", ""))
+        else {
+            panic!("checks of the engine")
+        };
+        assert_eq!([has_data.code.as_str(), &reported.code], [EngineCheck::HAS_DATA, EngineCheck::REPORTED_AS_PRIMARY]);
+        assert_eq!([has_data.param("pod"), has_data.param(EngineCheck::MINIMUM)], ["db-1", "7"]);
+    }
 }

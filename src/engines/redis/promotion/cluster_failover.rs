@@ -14,10 +14,10 @@ const STEP_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// Returns the objections and steps.
 pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
-    let view = ClusterView::of(&switchover.probed_pods);
+    let view = ClusterView::of(switchover.probed_pods);
     let objections = objections(switchover, &view);
     if !objections.is_empty() {
-        return Promotion { objections, ..Promotion::default() };
+        return Promotion::refused(objections);
     }
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let served =

@@ -3,8 +3,8 @@
 //! A majority of masters must vote for the replica. The old master learns from them that another node serves its slots, and
 //! becomes its replica. So its pod is deleted only after the promotion, and may start again immediately.
 
+use super::Failover;
 use super::check::{pod_replicates_from, replicates_from};
-use super::failover::Failover;
 use crate::engine::voting_group::is_majority;
 use crate::engine::{MemberServer, Promotion, Redirect};
 use crate::engines::redis::cluster::{ClusterNode, ClusterView};
@@ -24,10 +24,10 @@ pub(super) const TAKEOVER_HINT: &str = "bring the other masters back first; if t
 
 /// Returns the objections and steps.
 pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
-    let view = ClusterView::of(&failover.probed_pods);
+    let view = ClusterView::of(failover.probed_pods);
     let objections = objections(failover, &view);
     if !objections.is_empty() {
-        return Promotion { objections, ..Promotion::default() };
+        return Promotion::refused(objections);
     }
     let (to, from) = (&failover.request.candidate, failover.failed_primary.pod.as_str());
     let description = format!("promote {} (CLUSTER FAILOVER FORCE)", to.pod.name);
@@ -58,7 +58,7 @@ fn shard_siblings<'s>(failover: &'s Failover<'_>) -> impl Iterator<Item = (&'s M
         let node = failover.probed_pod(member).and_then(ProbedPod::node);
         master.is_some() && node.is_some_and(|node| node.master == master)
     };
-    failover.siblings.iter().map(|(member, server)| (*member, server)).filter(move |(member, _)| same(member))
+    failover.siblings.iter().copied().filter(move |(member, _)| same(member))
 }
 
 fn candidate_pod<'s>(failover: &'s Failover<'_>) -> Option<&'s ProbedPod<'s>> {
@@ -81,7 +81,7 @@ fn objections(failover: &Failover<'_>, view: &ClusterView<'_>) -> Vec<Objection>
                 .limit(format!("a replica can replace only its own master, and the failed one is {from}")),
         ];
     }
-    let mut objections = failover.check_replica(&failover.request.candidate, &failover.candidate);
+    let mut objections = failover.check_replica(&failover.request.candidate, failover.candidate);
     objections.extend(failover.check_most_advanced(shard_siblings(failover)));
     objections.extend(check_majority(view));
     let moving = view.pods_migrating_slots();

@@ -3,7 +3,7 @@
 use super::Switchover;
 use crate::engine::MemberServer;
 use crate::engines::redis::server::{ConnectedReplica, Server};
-use crate::engines::redis::topology::ProbedPod;
+use crate::engines::redis::topology::{ProbedPod, ProbedPods};
 use crate::model::{ContainerName, Known, Objection, Rule, Workload};
 use crate::phrase::{agree, bytes, count, few};
 
@@ -17,13 +17,9 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     checks.iter().flat_map(|check| check(switchover)).collect()
 }
 
-pub(super) fn members<'c>(switchover: &'c Switchover<'_>) -> impl Iterator<Item = (&'c MemberServer, &'c Server)> {
-    let two = [(switchover.from, &switchover.primary), (&switchover.request.candidate, &switchover.candidate)];
-    two.into_iter().chain(switchover.siblings.iter().map(|(member, server)| (*member, server)))
-}
-
 fn check_version(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let old = members(switchover)
+    let old = switchover
+        .members()
         .filter(|(_, server)| server.version.release().is_none_or(|release| release < MINIMUM_VERSION));
     let rule = "a switchover needs version 6.2.7 or later";
     old.map(|(member, server)| {
@@ -51,7 +47,7 @@ fn check_no_failover_running(switchover: &Switchover<'_>) -> Vec<Objection> {
 pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
     let mut objections = Vec::new();
     let master = switchover.probed_pod(switchover.from);
-    for (member, server) in members(switchover).filter(|(member, _)| member.pod.name != switchover.from.pod.name) {
+    for (member, server) in switchover.replicas() {
         let name = &member.pod.name;
         let Some(upstream) = &server.upstream else {
             objections.push(
@@ -109,7 +105,7 @@ fn check_candidate_listed(switchover: &Switchover<'_>) -> Vec<Objection> {
 }
 
 fn check_replica_count(switchover: &Switchover<'_>) -> Vec<Objection> {
-    check_min_replicas(&switchover.request.candidate.pod.name, &switchover.candidate, switchover.siblings.len() + 1)
+    check_min_replicas(&switchover.request.candidate.pod.name, switchover.candidate, switchover.siblings.len() + 1)
 }
 
 /// The new master must not refuse writes because it has too few replicas.
@@ -135,8 +131,8 @@ pub(super) fn check_min_replicas(name: &str, candidate: &Server, followers: usiz
 }
 
 /// The new master must keep its data as well as the others do: they replicate its evictions, and resync if it restarts empty.
-pub(super) fn check_durability(name: &str, probed_pods: &[ProbedPod<'_>]) -> Vec<Objection> {
-    let Some(candidate) = probed_pods.iter().find(|probed| probed.name() == name).and_then(ProbedPod::server) else {
+pub(super) fn check_durability(name: &str, probed_pods: &ProbedPods<'_>) -> Vec<Objection> {
+    let Some(candidate) = probed_pods.named(name).and_then(ProbedPod::server) else {
         return Vec::new();
     };
     let copies = probed_pods.iter().filter_map(|probed| Some((probed.name(), probed.server()?)));

@@ -14,101 +14,37 @@
 
 use super::check::{has_data, is_master, is_most_advanced, pod_replicates_from};
 use super::failover_command::{
-    COMMAND_TIMEOUT, REPLICATION_TIMEOUT, replicate_from, save_role, step, test_config_rewrite, test_connection,
+    COMMAND_TIMEOUT, REPLICATION_TIMEOUT, replicate_from, save_role, test_config_rewrite, test_connection,
 };
-use super::{cluster_failover_force, eligibility, sentinel_failover};
-use crate::engine::{DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, PromotionRequest, Rejoin};
+use super::{Failover, eligibility};
+use crate::engine::promotion::step;
+use crate::engine::replication::{check_dns_name, not_most_advanced};
+use crate::engine::{DataLoss, FailedPrimary, MemberServer, Promotion, Rejoin};
 use crate::engines::redis::operations;
 use crate::engines::redis::server::{Server, Upstream};
-use crate::engines::redis::topology::{ProbedPod, is_cluster};
 use crate::model::{Known, Objection, Rule, Workload, is_at};
 use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Timeout, Undo};
 
 /// Timeout for starting a helper pod and writing one line.
 const HELPER_POD_TIMEOUT: Timeout = Timeout::seconds(300);
 
-/// The remaining members.
-pub(super) struct Failover<'a> {
-    pub(super) request: &'a PromotionRequest<'a>,
-    pub(super) failed_primary: &'a FailedPrimary,
-    /// The IP address of the failed master's pod, if it still has one.
-    pub(super) ip: Option<&'a str>,
-    pub(super) probed_pods: Vec<ProbedPod<'a>>,
-    pub(super) candidate: Server,
-    pub(super) siblings: Vec<(&'a MemberServer, Server)>,
-}
-
 /// Returns the objections and steps for promoting a replica without its master.
-pub(super) fn promotion(
-    answers: &ProbeAnswers<'_>,
-    request: &PromotionRequest<'_>,
-    failed: &FailedPrimary,
-) -> Promotion {
-    let refused = |objections| Promotion { objections, ..Promotion::default() };
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    let failover = match Failover::new(answers, probed_pods, request, failed) {
-        Ok(failover) => failover,
-        Err(objection) => return refused(vec![objection]),
-    };
-    if is_cluster(&failover.probed_pods) {
-        return cluster_failover_force::promotion(&failover);
-    }
-    if failover.probed_pods.iter().any(|probed| probed.sentinel.is_some()) {
-        return sentinel_failover::promotion(&failover);
-    }
+pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
     let mut objections = failover.objections();
-    if request.candidate.host.is_none() {
-        let measured = format!("{} has no DNS name in the governing Service", failover.candidate_name());
-        objections
-            .push(Rule::Clients.permanent(measured).limit("the other members need a stable DNS name to connect to it"));
-    }
-    match (&request.candidate.host, &failover.candidate.upstream) {
+    objections.extend(check_dns_name(&failover.request.candidate));
+    match (&failover.request.candidate.host, &failover.candidate.upstream) {
         (Some(host), Some(upstream)) if objections.is_empty() => failover.promotion(host, upstream),
-        (_, _) => refused(objections),
+        (_, _) => Promotion::refused(objections),
     }
 }
 
-impl<'a> Failover<'a> {
-    fn new(
-        answers: &ProbeAnswers<'a>,
-        probed_pods: Vec<ProbedPod<'a>>,
-        request: &'a PromotionRequest<'a>,
-        failed: &'a FailedPrimary,
-    ) -> Result<Self, Objection> {
-        let read = |member: &MemberServer| {
-            let found = probed_pods.iter().find(|one| one.name() == member.pod.name);
-            let server = found.map_or(Err("no pod"), |one| one.server.as_ref().map_err(String::as_str));
-            server.cloned().map_err(|why| {
-                let measured = format!("{} does not respond: {why}", member.pod.name);
-                Rule::Unresponsive.unknown(measured).limit("all remaining members must respond")
-            })
-        };
-        let candidate = read(&request.candidate)?;
-        let siblings = request.siblings.iter().map(|member| Ok((member, read(member)?))).collect::<Result<_, _>>()?;
-        let pod = answers.pods.iter().find(|pod| pod.meta.name == failed.pod.0);
-        let ip = pod.and_then(|pod| pod.ip.as_deref());
-        Ok(Self { request, failed_primary: failed, ip, probed_pods, candidate, siblings })
-    }
-
-    fn candidate_name(&self) -> &str {
-        &self.request.candidate.pod.name
-    }
-
-    fn members(&self) -> impl Iterator<Item = (&MemberServer, &Server)> {
-        let siblings = self.siblings.iter().map(|(member, server)| (*member, server));
-        std::iter::once((&self.request.candidate, &self.candidate)).chain(siblings)
-    }
-
+impl Failover<'_> {
     /// Whether a host name or address is the failed master's.
     pub(super) fn is_failed_primary(&self, host: &str) -> bool {
         let name = self.failed_primary.pod.as_str();
-        is_at(&self.request.workload.meta.namespace, name, self.ip, host)
-            || self.probed_pods.iter().any(|probed| probed.name() == name && probed.pod.is_host(host))
-    }
-
-    /// Returns the probed pod of a member.
-    pub(super) fn probed_pod(&self, member: &MemberServer) -> Option<&ProbedPod<'a>> {
-        self.probed_pods.iter().find(|probed| probed.name() == member.pod.name)
+        let pod = self.probed_pods.named(name).map(|probed| probed.pod);
+        is_at(&self.request.workload.meta.namespace, name, pod.and_then(|pod| pod.ip.as_deref()), host)
+            || pod.is_some_and(|pod| pod.is_host(host))
     }
 
     pub(super) fn objections(&self) -> Vec<Objection> {
@@ -124,11 +60,11 @@ impl<'a> Failover<'a> {
                 );
             }
         }
-        objections.extend(self.check_most_advanced(self.siblings.iter().map(|(member, server)| (*member, server))));
+        objections.extend(self.check_most_advanced(self.siblings.iter().copied()));
         // The failed master counts as a replica: it rejoins as one.
         objections.extend(eligibility::check_min_replicas(
             self.candidate_name(),
-            &self.candidate,
+            self.candidate,
             self.siblings.len() + 1,
         ));
         objections
@@ -173,22 +109,17 @@ impl<'a> Failover<'a> {
         }
         let others = others.filter_map(|(member, server)| {
             let other = &member.pod.name;
-            match server.comparable_offset(&self.candidate) {
+            match server.comparable_offset(self.candidate) {
                 None => Some(
                     unknown(format!(
                         "{name} and {other} have different replication IDs: it is unknown which one is ahead"
                     ))
                     .hint(format!("bring {} back", self.failed_primary.pod)),
                 ),
-                Some(offset) if offset > self.candidate.offset => Some(
-                    Rule::Lag
-                        .permanent(format!(
-                            "{name} is at replication offset {}, {other} at {offset}",
-                            self.candidate.offset
-                        ))
-                        .limit("the most advanced replica must be promoted")
-                        .hint(format!("use --to {other}")),
-                ),
+                Some(offset) if offset > self.candidate.offset => Some(not_most_advanced(
+                    other,
+                    format!("{name} is at replication offset {}, {other} at {offset}", self.candidate.offset),
+                )),
                 Some(_) => None,
             }
         });
@@ -206,7 +137,7 @@ impl<'a> Failover<'a> {
         let connection_tests = members.iter().map(|member| test_connection(member, to, host, port));
         let description = format!("promote {} (REPLICAOF NO ONE)", to.pod.name);
         let mut promote = self.promote(to.command(description, operations::PROMOTE.with(&[])), COMMAND_TIMEOUT);
-        promote.ensures.push(has_data(to, &self.candidate));
+        promote.ensures.push(has_data(to, self.candidate));
         Promotion {
             notes: self.notes(rejoin.is_some()),
             before: connection_tests.chain([test_config_rewrite(to, operations::REWRITE_CONFIG.with(&[]))]).collect(),
@@ -248,13 +179,12 @@ impl<'a> Failover<'a> {
             None => "does not report when it lost its connection".to_owned(),
         };
         DataLoss {
-            bytes: Known::unknown(why.clone()),
-            transactions: Known::Unknown(why),
             estimate: Some(format!(
                 "{} has replicated up to offset {}, and {since}",
                 self.candidate_name(),
                 self.candidate.offset
             )),
+            ..DataLoss::unknown(why)
         }
     }
 

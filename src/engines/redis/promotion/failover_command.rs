@@ -2,10 +2,11 @@
 
 use super::check::{has_data, is_master, replicates_from};
 use super::{Switchover, eligibility};
+use crate::engine::promotion::step;
+use crate::engine::replication::check_dns_name;
 use crate::engine::{MemberServer, Promotion};
 use crate::engines::redis::operations;
-use crate::model::Rule;
-use crate::plan::{AppliedWhen, Check, Effect, Operation, Reversal, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Operation, Reversal, Step, Timeout, Undo};
 
 /// Timeout of a command.
 pub(super) const COMMAND_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -20,16 +21,6 @@ fn name(member: &MemberServer) -> &str {
     &member.pod.name
 }
 
-pub(super) fn step(
-    effect: Effect,
-    applied_when: AppliedWhen,
-    ensures: Vec<Check>,
-    undo: Undo,
-    timeout: Timeout,
-) -> Step {
-    Step { when: When::Always, requires: Vec::new(), effect, applied_when, ensures, undo, timeout }
-}
-
 /// Returns the objections and steps.
 pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
     let mut objections = eligibility::objections(switchover);
@@ -37,23 +28,20 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
     let host = switchover.request.candidate.host.clone();
     let (Some(address), Some(host)) = (address, host) else {
         if objections.is_empty() {
-            let measured = format!("{} has no DNS name in the governing Service", name(&switchover.request.candidate));
-            objections.push(
-                Rule::Clients.permanent(measured).limit("the other members need a stable DNS name to connect to it"),
-            );
+            objections.extend(check_dns_name(&switchover.request.candidate));
         }
-        return Promotion { objections, ..Promotion::default() };
+        return Promotion::refused(objections);
     };
     if !objections.is_empty() {
-        return Promotion { objections, ..Promotion::default() };
+        return Promotion::refused(objections);
     }
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let port = address.1.clone();
     let mut promote = switch_master(from, to, &address);
     promote.requires.push(replicates_from(to, from));
-    promote.ensures.push(has_data(to, &switchover.candidate));
+    promote.ensures.push(has_data(to, switchover.candidate));
     Promotion {
-        objections: eligibility::check_role_saved(switchover.request.workload, eligibility::members(switchover))
+        objections: eligibility::check_role_saved(switchover.request.workload, switchover.members())
             .into_iter()
             .collect(),
         summary: format!(
@@ -118,7 +106,7 @@ fn switch_master(from: &MemberServer, to: &MemberServer, (host, port): &(String,
 /// Saves the role of the new master, and makes all other members replicate from it.
 fn after(switchover: &Switchover<'_>, host: &str, port: &str) -> Vec<Step> {
     let to = &switchover.request.candidate;
-    let others = std::iter::once(switchover.from).chain(switchover.siblings.iter().map(|(member, _)| *member));
+    let others = switchover.future_replicas();
     let disconnect = switchover.from.disconnect_clients(operations::DISCONNECT_CLIENTS.with(&[]));
     [save_role(to, operations::CLEAN_CONFIG.with(&[])), disconnect]
         .into_iter()

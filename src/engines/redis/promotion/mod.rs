@@ -23,49 +23,68 @@ mod sentinel_switchover;
 mod tests;
 
 use super::server::Server;
-use super::topology::{ProbedPod, is_cluster};
-use crate::engine::promotion::MemberAnswers;
-use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest};
+use super::topology::{Details, ProbedPod, ProbedPods, has_sentinels, is_cluster, is_managed, read_pods};
+use crate::engine::replication::{self, Replication};
+use crate::engine::{FailoverManager, ProbeAnswers, Promotion, PromotionRequest};
 use crate::model::{ContainerName, Known, Objection, PodName, Rule, Workload};
-use crate::plan::Check;
-pub(super) use check::judge;
+pub(super) use check::PromotionCheck;
 pub(super) use repair::repair;
 pub(super) use sentinel_switchover::FENCE_REPLICAS;
 
-/// The members of a switchover, with their servers.
-struct Switchover<'a> {
-    request: &'a PromotionRequest<'a>,
-    probed_pods: Vec<ProbedPod<'a>>,
-    from: &'a MemberServer,
-    primary: Server,
-    candidate: Server,
-    siblings: Vec<(&'a MemberServer, Server)>,
+type Switchover<'a> = replication::Switchover<'a, Server>;
+type Failover<'a> = replication::Failover<'a, Server>;
+
+impl Replication for Server {
+    type Details = Details;
+
+    fn switchover(switchover: &Switchover<'_>) -> Promotion {
+        if is_cluster(switchover.probed_pods) {
+            cluster_failover::promotion(switchover)
+        } else if has_sentinels(switchover.probed_pods) {
+            sentinel_switchover::promotion(switchover)
+        } else {
+            failover_command::promotion(switchover)
+        }
+    }
+
+    fn failover(failover: &Failover<'_>) -> Promotion {
+        if is_cluster(failover.probed_pods) {
+            cluster_failover_force::promotion(failover)
+        } else if has_sentinels(failover.probed_pods) {
+            sentinel_failover::promotion(failover)
+        } else {
+            failover::promotion(failover)
+        }
+    }
 }
 
 /// Returns the objections and steps for promoting a replica.
 pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    if let Some(objection) = check_no_other_sentinels(answers) {
-        return Promotion { objections: vec![objection], ..Promotion::default() };
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    if let Some(objection) = check_no_other_sentinels(&probed_pods) {
+        return Promotion::refused(vec![objection]);
     }
-    let mut promotion = if let OldPrimary::Failed(failed) = &request.old_primary {
-        failover::promotion(answers, request, failed)
-    } else {
-        match Switchover::new(answers, request) {
-            Ok(switchover) => switchover.promotion(),
-            Err(objection) => Promotion { objections: vec![objection], ..Promotion::default() },
-        }
-    };
+    let mut promotion = replication::plan(answers, request, &probed_pods);
     promotion.objections.extend(eligibility::check_durability(&request.candidate.pod.name, &probed_pods));
     promotion
 }
 
+/// Sentinel, or the nodes of a Redis Cluster.
+pub(super) const MANAGER: FailoverManager = FailoverManager {
+    is_active: |answers| is_managed(&read_pods(answers.pods, answers.outputs)),
+    overrules_operator: false,
+    check_no_other: |answers| check_no_other_sentinels(&read_pods(answers.pods, answers.outputs)),
+    stays_primary: |member| vec![check::is_master(member), check::sentinels_report_master(member)],
+    quorum_loss_hint: |answers| {
+        is_cluster(&read_pods(answers.pods, answers.outputs)).then_some(cluster_failover_force::TAKEOVER_HINT)
+    },
+};
+
 /// Sentinels in other pods are seen only by their connections.
-pub(super) fn check_no_other_sentinels(answers: &ProbeAnswers<'_>) -> Option<Objection> {
-    if has_failover_manager(answers) {
+fn check_no_other_sentinels(probed_pods: &ProbedPods<'_>) -> Option<Objection> {
+    if is_managed(probed_pods) {
         return None;
     }
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
     let rule = "they would choose another master, and writes would be lost";
     probed_pods.iter().find_map(|probed| match &probed.server()?.sentinels {
         Known::Value(0) => None,
@@ -81,12 +100,6 @@ pub(super) fn check_no_other_sentinels(answers: &ProbeAnswers<'_>) -> Option<Obj
     })
 }
 
-/// Whether Sentinel or Redis Cluster demotes a master that returns after a failover.
-pub(super) fn has_failover_manager(answers: &ProbeAnswers<'_>) -> bool {
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    is_cluster(&probed_pods) || probed_pods.iter().any(|probed| probed.sentinel.is_some())
-}
-
 /// Returns why a server may start with another role: only a configuration file on a PVC keeps it.
 pub(super) fn unsaved_role(
     answers: &ProbeAnswers<'_>,
@@ -94,8 +107,8 @@ pub(super) fn unsaved_role(
     pod: &PodName,
     container: &ContainerName,
 ) -> Option<String> {
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    let server = probed_pods.iter().find(|probed| probed.name() == pod.as_str())?.server()?;
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    let server = probed_pods.named(pod.as_str())?.server()?;
     if !server.file.as_ref().is_some_and(|file| eligibility::is_on_pvc(workload, container, file)) {
         return Some("it has no configuration file on a PVC".to_owned());
     }
@@ -115,49 +128,11 @@ pub(super) fn saved_as_master(
         .then(|| "its configuration file has no replicaof; add that line".to_owned())
 }
 
-/// Builds the checks that a member is the only master, and that no sentinel is replacing it.
-pub(super) fn stays_primary(member: &MemberServer) -> Vec<Check> {
-    vec![check::is_master(member), check::sentinels_report_master(member)]
-}
-
-/// Returns the hint for a Redis Cluster with several unresponsive nodes.
-pub(super) fn quorum_loss_hint(answers: &ProbeAnswers<'_>) -> Option<&'static str> {
-    is_cluster(&ProbedPod::all(answers.pods, answers.outputs)).then_some(cluster_failover_force::TAKEOVER_HINT)
-}
-
 /// Returns the master of a replica's shard in a Redis Cluster.
 pub(super) fn shard_primary_of(answers: &ProbeAnswers<'_>, candidate: &PodName) -> Option<PodName> {
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
+    let probed_pods = read_pods(answers.pods, answers.outputs);
     let own = probed_pods.iter().find(|probed| probed.name() == candidate.0)?.node()?;
     let master = own.master.as_deref()?;
     let is_master = |probed: &&ProbedPod<'_>| probed.node().is_some_and(|node| node.id == master);
     probed_pods.iter().find(is_master).map(|probed| probed.pod.name())
-}
-
-impl<'a> Switchover<'a> {
-    fn new(answers: &ProbeAnswers<'a>, request: &'a PromotionRequest<'a>) -> Result<Self, Objection> {
-        let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-        let read = |member: &MemberServer| {
-            let found = probed_pods.iter().find(|one| one.name() == member.pod.name);
-            let server = found.map_or(Err("no pod"), |one| one.server.as_ref().map_err(String::as_str));
-            server.cloned().map_err(str::to_owned)
-        };
-        let MemberAnswers { from, primary, candidate, siblings } = request.read_all(read)?;
-        Ok(Self { request, probed_pods, from, primary, candidate, siblings })
-    }
-
-    fn promotion(&self) -> Promotion {
-        if is_cluster(&self.probed_pods) {
-            return cluster_failover::promotion(self);
-        }
-        if self.probed_pods.iter().any(|probed| probed.sentinel.is_some()) {
-            return sentinel_switchover::promotion(self);
-        }
-        failover_command::promotion(self)
-    }
-
-    /// Returns the probed pod of a member.
-    fn probed_pod(&self, member: &MemberServer) -> Option<&ProbedPod<'a>> {
-        self.probed_pods.iter().find(|probed| probed.name() == member.pod.name)
-    }
 }

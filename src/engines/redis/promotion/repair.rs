@@ -3,20 +3,20 @@
 use super::check::{has_data, has_highest_offset, is_master};
 use super::eligibility::check_role_saved;
 use super::failover::rejoin;
-use super::failover_command::{COMMAND_TIMEOUT, replicate_from, save_role, step};
-use crate::engine::{MemberServer, ProbeAnswers, Promotion, RepairRequest};
+use super::failover_command::{COMMAND_TIMEOUT, replicate_from, save_role};
+use crate::engine::promotion::step;
+use crate::engine::{ProbeAnswers, Promotion, RepairRequest};
 use crate::engines::redis::operations;
 use crate::engines::redis::server::Server;
-use crate::engines::redis::topology::ProbedPod;
+use crate::engines::redis::topology::read_pods;
 use crate::model::Rule;
 use crate::plan::{AppliedWhen, Step, Undo};
 
 /// Returns the steps that are missing; `None` if a member does not respond.
 pub(in crate::engines::redis) fn repair(answers: &ProbeAnswers<'_>, request: &RepairRequest<'_>) -> Option<Promotion> {
     let (to, name) = (&request.primary, request.primary.pod.name.as_str());
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    let probed = |member: &MemberServer| probed_pods.iter().find(|pod| pod.name() == member.pod.name);
-    let (master, replicas) = request.read_all(|member| probed(member)?.server())?;
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    let (master, replicas) = request.read_all(&probed_pods)?;
     let mut repair = Promotion::default();
     if let Some(fenced) = request.fenced {
         let servers = replicas.iter().map(|(_, server)| *server).chain([master]);
@@ -43,7 +43,7 @@ pub(in crate::engines::redis) fn repair(answers: &ProbeAnswers<'_>, request: &Re
     );
     for (member, server) in &replicas {
         let upstream = server.upstream.as_ref()?;
-        if probed(to)?.is_host(&upstream.host) && !needs_promotion && !request.has_leftovers {
+        if probed_pods.named(name)?.is_host(&upstream.host) && !needs_promotion && !request.has_leftovers {
             continue;
         }
         if !contains(master, server) {

@@ -3,10 +3,10 @@
 //! `SENTINEL FAILOVER` needs no agreement. The sentinel makes the old master a replica as soon as that responds. So its pod is
 //! deleted only after the promotion, and may start again immediately.
 
+use super::Failover;
 use super::check::{is_promoted, pod_replicates_from, replicates_from, sentinel_prefers, sentinel_reports_master};
-use super::failover::Failover;
-use super::failover_command::step;
 use super::sentinel_switchover::{HIGHEST_PRIORITY, STEP_TIMEOUT, check_priorities};
+use crate::engine::promotion::step;
 use crate::engine::{MemberServer, Promotion};
 use crate::engines::redis::topology::ProbedPod;
 use crate::engines::redis::{operations, recognise};
@@ -28,17 +28,17 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
     let to = &failover.request.candidate;
     let mut objections = failover.objections();
     objections.extend(check_no_failover_running(failover));
-    let siblings = failover.siblings.iter().map(|(member, server)| (*member, server));
-    objections.extend(check_priorities(&to.pod.name, &failover.candidate, siblings));
+    let siblings = failover.siblings.iter().copied();
+    objections.extend(check_priorities(&to.pod.name, failover.candidate, siblings));
     let (Some(sentinel), Some(priority)) = (usable_sentinel(failover), failover.candidate.priority) else {
         let measured =
             format!("no responding sentinel monitors {} and lists {}", failover.failed_primary.pod, to.pod.name);
         let rule = "a sentinel must run the failover";
         objections.push(Rule::Manager.unknown(measured).limit(rule).hint("bring a sentinel back first"));
-        return Promotion { objections, ..Promotion::default() };
+        return Promotion::refused(objections);
     };
     if !objections.is_empty() {
-        return Promotion { objections, ..Promotion::default() };
+        return Promotion::refused(objections);
     }
     let name = sentinel.probed.name();
     Promotion {
@@ -67,9 +67,9 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
 fn check_no_failover_running(failover: &Failover<'_>) -> Vec<Objection> {
     let from = failover.failed_primary.pod.as_str();
     let mut objections = Vec::new();
-    for probed in &failover.probed_pods {
+    for probed in failover.probed_pods {
         let name = probed.name();
-        for monitored in probed.sentinel.iter().flatten().flatten() {
+        for monitored in probed.details.sentinel.iter().flatten().flatten() {
             if monitored.failover_in_progress {
                 let measured = format!("the sentinel of {name} is already running a failover of {}", monitored.name);
                 objections.push(Rule::Manager.transient(measured).limit("only one failover can run at a time"));
@@ -93,7 +93,7 @@ fn usable_sentinel<'s>(failover: &'s Failover<'_>) -> Option<Sentinel<'s>> {
     all.sort_by_key(|probed| probed.name() == failover.failed_primary.pod.as_str());
     let candidate = all.iter().find(|probed| probed.name() == failover.request.candidate.pod.name)?;
     all.iter().find_map(|probed| {
-        let [monitored] = probed.sentinel.as_ref()?.as_ref().ok()?.as_slice() else { return None };
+        let [monitored] = probed.details.sentinel.as_ref()?.as_ref().ok()?.as_slice() else { return None };
         monitored.replicas.iter().find(|replica| candidate.is_host(&replica.host))?;
         let operation = operations::SENTINEL_FAILOVER.with(&[&monitored.name]);
         let process =

@@ -7,9 +7,9 @@ use super::check::{
     all_caught_up, has_data, has_priority, is_fenced, is_master, is_not_being_replaced, is_promoted, replicates_from,
     sentinel_reports_master, sentinels_prefer, sentinels_report_master,
 };
-use super::failover_command::step;
 use super::sentinel_failover::SAVES_PASSWORDS;
 use super::{Switchover, eligibility};
+use crate::engine::promotion::step;
 use crate::engine::{MemberServer, Promotion, Redirect};
 use crate::engines::redis::sentinel::MonitoredMaster;
 use crate::engines::redis::server::Server;
@@ -44,13 +44,13 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
             let measured = format!("replica-priority of {} is unknown", switchover.request.candidate.pod.name);
             objections.push(Rule::Manager.unknown(measured).limit("sentinels choose the new master by priority"));
         }
-        return Promotion { objections, ..Promotion::default() };
+        return Promotion::refused(objections);
     };
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let Known::Value(min_replicas) = &switchover.primary.min_replicas else {
         let measured = format!("min-replicas-to-write of {} is unknown", from.pod.name);
         objections.push(Rule::MinReplicas.unknown(measured).limit("it is used to stop writes"));
-        return Promotion { objections, ..Promotion::default() };
+        return Promotion::refused(objections);
     };
     let min_replicas = min_replicas.to_string();
     Promotion::unless_refused(objections, || Promotion {
@@ -77,7 +77,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
 fn sentinels<'c>(
     switchover: &'c Switchover<'_>,
 ) -> impl Iterator<Item = (&'c ProbedPod<'c>, &'c Result<Vec<MonitoredMaster>, String>)> {
-    switchover.probed_pods.iter().filter_map(|probed| Some((probed, probed.sentinel.as_ref()?)))
+    switchover.probed_pods.iter().filter_map(|probed| Some((probed, probed.details.sentinel.as_ref()?)))
 }
 
 /// Returns a sentinel that monitors the master, preferably the one in the master's pod.
@@ -95,8 +95,7 @@ fn sentinel_of_master<'c>(switchover: &'c Switchover<'_>) -> Option<Sentinel<'c>
 
 /// The fence of an abandoned run would be restored as if it were the setting of the member.
 fn check_no_fence_left(switchover: &Switchover<'_>) -> Option<Objection> {
-    let (member, _) =
-        eligibility::members(switchover).find(|(_, server)| server.min_replicas == Known::Value(FENCE_REPLICAS))?;
+    let (member, _) = switchover.members().find(|(_, server)| server.min_replicas == Known::Value(FENCE_REPLICAS))?;
     let measured = format!("{} is still fenced (min-replicas-to-write {FENCE_REPLICAS})", member.pod.name);
     Some(
         Rule::Manager
@@ -144,8 +143,8 @@ fn check_sentinels(switchover: &Switchover<'_>) -> Vec<Objection> {
             }
         }
     }
-    let siblings = switchover.siblings.iter().map(|(member, server)| (*member, server));
-    objections.extend(check_priorities(&switchover.request.candidate.pod.name, &switchover.candidate, siblings));
+    let siblings = switchover.siblings.iter().copied();
+    objections.extend(check_priorities(&switchover.request.candidate.pod.name, switchover.candidate, siblings));
     objections
 }
 
@@ -230,7 +229,7 @@ fn switch_master(switchover: &Switchover<'_>, sentinel: &Sentinel<'_>) -> Step {
         requires: vec![
             is_fenced(from),
             has_priority(to, HIGHEST_PRIORITY),
-            all_caught_up(from, eligibility::members(switchover).map(|(_, server)| server)),
+            all_caught_up(from, switchover.members().map(|(_, server)| server)),
             no_failover,
         ],
         // A sentinel that has aborted its failover does not adopt a late promotion.
@@ -248,7 +247,7 @@ fn demote(switchover: &Switchover<'_>, arguments: [&str; 3]) -> Step {
     );
     let effect = from.command(description, operations::DEMOTE_AND_UNFENCE.with(&arguments));
     let undo = Undo::NotNeeded { why: "replicas always replicate from the current master".to_owned() };
-    let requires = vec![is_fenced(from), is_promoted(to, &from.pod.name), has_data(to, &switchover.candidate)];
+    let requires = vec![is_fenced(from), is_promoted(to, &from.pod.name), has_data(to, switchover.candidate)];
     Step { requires, ..step(effect, AppliedWhen::Idempotent, vec![is_master(to)], undo, STEP_TIMEOUT) }
 }
 
@@ -256,7 +255,7 @@ fn demote(switchover: &Switchover<'_>, arguments: [&str; 3]) -> Step {
 fn restore_priority(switchover: &Switchover<'_>, priority: u32) -> Step {
     let to = &switchover.request.candidate;
     let description = format!("restore replica-priority {priority} on {}", to.pod.name);
-    let others = std::iter::once(switchover.from).chain(switchover.siblings.iter().map(|(member, _)| *member));
+    let others = switchover.future_replicas();
     Step {
         when: When::Always,
         requires: Vec::new(),

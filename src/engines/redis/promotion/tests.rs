@@ -104,12 +104,12 @@ fn unfit_candidates_are_refused_with_the_reason() {
     let codes = |pod, from, to| one(pod, from, to).into_iter().map(|(code, _)| code).collect::<Vec<_>>();
     assert_eq!(codes("redis-1", "master_link_status:up", "master_link_status:down"), ["replicating"]);
     assert_eq!(codes("redis-2", "master_link_status:up", "master_link_status:down"), ["replicating"]);
-    assert_eq!(codes("redis-2", "master_host:redis-0.redis", "master_host:redis-1.redis"), ["chained"]);
-    assert_eq!(codes("redis-1", "redis_version:7.0.15", "redis_version:6.2.6"), ["version"]);
-    assert_eq!(codes("redis-0", "failover_state:no-failover", "failover_state:waiting-for-sync"), ["failover"]);
-    assert_eq!(codes("redis-0", "master_failover_state:no-failover", "x:y"), ["failover"]);
+    assert_eq!(codes("redis-2", "master_host:redis-0.redis", "master_host:redis-1.redis"), ["replicating"]);
+    assert_eq!(codes("redis-1", "redis_version:7.0.15", "redis_version:6.2.6"), ["settings"]);
+    assert_eq!(codes("redis-0", "failover_state:no-failover", "failover_state:waiting-for-sync"), ["manager"]);
+    assert_eq!(codes("redis-0", "master_failover_state:no-failover", "x:y"), ["manager"]);
     assert_eq!(codes("redis-0", "10.102.131.9", "10.102.131.99"), ["replicating"]);
-    assert_eq!(codes("redis-1", "slave_read_only:1", "slave_read_only:0"), ["writable"]);
+    assert_eq!(codes("redis-1", "slave_read_only:1", "slave_read_only:0"), ["twoPrimaries"]);
     let expected = "redis-1 requires 3 replicas for writes (min-replicas-to-write), and would have 2 replicas";
     let few = one("redis-1", "min-replicas-to-write\n0", "min-replicas-to-write\n3");
     assert_eq!(few, [("minReplicas", expected.to_owned())]);
@@ -273,7 +273,7 @@ fn a_failed_master_is_configured_to_start_as_a_replica() {
         Known::unknown("the last replication offset of redis-0 is unknown")
     );
     let rejoin = planned.rejoin.expect("a helper");
-    assert_eq!(crate::engine::argv(&rejoin.operation).unwrap()[5..], ["/data/redis.conf", "redis-1.redis", "6379"]);
+    assert_eq!(crate::engines::argv(&rejoin.operation).unwrap()[5..], ["/data/redis.conf", "redis-1.redis", "6379"]);
     assert_eq!(
         rejoin.rejoined_when.iter().map(ToString::to_string).collect::<Vec<_>>(),
         ["redis-0 replicates from redis-1"]
@@ -296,7 +296,7 @@ fn a_failed_master_without_a_configuration_file_on_its_volume_is_demoted_once_it
         let demote = planned.demote_on_return.expect("a step");
         assert_eq!(demote.effect.to_string(), "make redis-0 replicate from redis-1 as soon as it responds");
         let Effect::Poll { pod, operation, .. } = &demote.effect else { panic!("expected Poll") };
-        let argv = crate::engine::argv(operation).unwrap();
+        let argv = crate::engines::argv(operation).unwrap();
         assert_eq!(
             (pod.name.as_str(), &argv[5..]),
             ("redis-1", &["redis-0.redis", "6379", "redis-1.redis", "6379"].map(str::to_owned)[..])
@@ -311,14 +311,14 @@ fn unfit_failover_candidates_are_refused_with_the_reason() {
         let objections = failover_in(&on_volumes(), outputs).objections;
         objections.into_iter().map(|one| one.rule.code()).collect::<Vec<_>>()
     };
-    assert_eq!(codes(&answers("healthy", &REDIS[1..])), ["alive", "alive"]);
-    assert_eq!(codes(&without_primary("redis-2", "slave_repl_offset:518", "slave_repl_offset:519")), ["behind"]);
+    assert_eq!(codes(&answers("healthy", &REDIS[1..])), ["primaryResponds", "primaryResponds"]);
+    assert_eq!(codes(&without_primary("redis-2", "slave_repl_offset:518", "slave_repl_offset:519")), ["lag"]);
     assert_eq!(codes(&without_primary("redis-1", "slave_repl_offset:518", "slave_repl_offset:519")), [] as [&str; 0]);
-    assert_eq!(codes(&without_primary("redis-1", "slave_repl_offset:518", "slave_repl_offset:1")), ["position"]);
-    assert_eq!(codes(&without_primary("redis-2", "master_replid:3a", "master_replid:3b")), ["position"]);
-    assert_eq!(codes(&without_primary("redis-2", "master_host:redis-0", "master_host:redis-1")), ["chained"]);
+    assert_eq!(codes(&without_primary("redis-1", "slave_repl_offset:518", "slave_repl_offset:1")), ["notRead"]);
+    assert_eq!(codes(&without_primary("redis-2", "master_replid:3a", "master_replid:3b")), ["notRead"]);
+    assert_eq!(codes(&without_primary("redis-2", "master_host:redis-0", "master_host:redis-1")), ["replicating"]);
     assert_eq!(codes(&without_primary("redis-2", "sync_in_progress:0", "sync_in_progress:1")), ["replicating"]);
-    assert_eq!(codes(&without_primary("redis-1", "slave_read_only:1", "slave_read_only:0")), ["writable"]);
+    assert_eq!(codes(&without_primary("redis-1", "slave_read_only:1", "slave_read_only:0")), ["twoPrimaries"]);
     let three = "min-replicas-to-write\n3";
     assert_eq!(codes(&without_primary("redis-1", "min-replicas-to-write\n0", three)), ["minReplicas"]);
     let two = without_primary("redis-1", "min-replicas-to-write\n0", "min-replicas-to-write\n2");
@@ -368,17 +368,17 @@ fn one_sentinel_can_run_a_failover_without_the_others() {
     assert_eq!(descriptions(&planned.before), ["make the sentinel of node-1 prefer node-1 (replica-priority 1)"]);
     assert_eq!(descriptions(&planned.promote), ["make the sentinel of node-1 promote node-1 (SENTINEL FAILOVER)"]);
     let Effect::Command { container, operation, .. } = &planned.promote[0].effect else { panic!("no command") };
-    let argv = crate::engine::argv(operation).unwrap();
+    let argv = crate::engines::argv(operation).unwrap();
     assert_eq!((container.as_str(), &argv[4..]), ("sentinel", &["sentinel", "mymaster"].map(str::to_owned)[..]));
     assert_eq!(descriptions(&planned.after), ["restore replica-priority 100 on node-1"]);
     assert_eq!(planned.rejoins_when.map(|check| check.to_string()).as_deref(), Some("node-0 replicates from node-1"));
     assert!(planned.demote_on_return.is_none() && planned.rejoin.is_none());
-    assert_eq!(codes(&masterless("node-2", "flags\nmaster", "flags\nmaster,failover_in_progress")), ["failover"]);
-    assert_eq!(codes(&masterless("node-2", "node-0.node", "node-9.node")), ["sentinel"]);
+    assert_eq!(codes(&masterless("node-2", "flags\nmaster", "flags\nmaster,failover_in_progress")), ["manager"]);
+    assert_eq!(codes(&masterless("node-2", "node-0.node", "node-9.node")), ["manager"]);
     let mut unresponsive = masterless("", "", "")[..2].to_vec();
     unresponsive.extend(NODE.map(|name| probe_stdout(name, "redis-sentinel", "")));
-    assert_eq!(codes(&unresponsive), ["sentinel"], "no sentinel responds");
-    assert_eq!(codes(&answers("healthy", &NODE)[1..]), ["alive", "alive"]);
+    assert_eq!(codes(&unresponsive), ["manager"], "no sentinel responds");
+    assert_eq!(codes(&answers("healthy", &NODE)[1..]), ["primaryResponds", "primaryResponds"]);
     let check = EngineCheck::new("reported-as-master", &[("pod", "node-1"), ("sentinel", "node-2")], "");
     let judge = |outputs: &[ProbeOutput]| with_answers("node", outputs, |probes| ENGINE.judge(&check, probes));
     let not_yet = Verdict::not_yet("the sentinel of node-2 reports node-0.node as the master");
@@ -417,12 +417,12 @@ fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
     assert_eq!(objections(&planned), []);
     assert_eq!(descriptions(&planned.promote), [format!("promote {to} (CLUSTER FAILOVER FORCE)")]);
     let Effect::Command { operation, .. } = &planned.promote[0].effect else { panic!("no command") };
-    let argv = crate::engine::argv(operation).unwrap();
+    let argv = crate::engines::argv(operation).unwrap();
     assert_eq!(argv[4..], ["server", "FORCE"]);
     let returns = planned.rejoins_when.map(|check| check.to_string());
     assert_eq!(returns, Some(format!("{from} replicates from {to}")));
     assert!(planned.redirect == Redirect::ByFailoverManager && planned.before.is_empty() && planned.after.is_empty());
-    assert_eq!(codes(&failing(UP, &[]), to), ["alive"]);
+    assert_eq!(codes(&failing(UP, &[]), to), ["primaryResponds"]);
     assert_eq!(codes(&failing(DOWN, &[]), other), ["twoPrimaries"]);
     assert_eq!(codes(&failing(DOWN, &["shard-5"]), to), ["unresponsive"]);
     let mut alone = failing(DOWN, &[]);
@@ -430,8 +430,8 @@ fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
         let Answer::Ended { stdout, .. } = &mut output.answer else { panic!("an answer") };
         *stdout = stdout.replace(" master - ", " master,fail - ");
     }
-    assert_eq!(codes(&alone, to), ["majority"]);
-    let description = with_answers("shard", &alone, super::quorum_loss_hint);
+    assert_eq!(codes(&alone, to), ["manager"]);
+    let description = with_answers("shard", &alone, super::MANAGER.quorum_loss_hint);
     assert!(description.is_some_and(|description| description.contains("CLUSTER FAILOVER TAKEOVER")));
     let check = EngineCheck::new("most-advanced", &[("pod", to), ("from", from)], "");
     let judged = with_answers("shard", &failing(DOWN, &[]), |probes| ENGINE.judge(&check, probes));
@@ -457,7 +457,7 @@ fn a_repair_rejoins_a_fenced_master_with_or_without_other_replicas() {
     for replicas in [&["redis-1"][..], &[]] {
         let planned = repair(&answers("healthy", &REDIS[..2]), replicas, Some(&failed_primary("redis-2")));
         assert_eq!(
-            crate::engine::argv(&planned.rejoin.expect("a helper").operation).unwrap()[5..],
+            crate::engines::argv(&planned.rejoin.expect("a helper").operation).unwrap()[5..],
             ["/data/redis.conf", "redis-0.redis", "6379"]
         );
     }

@@ -8,6 +8,7 @@ mod rebuild;
 
 use super::{Migrate, finish, migrate};
 use crate::analyze::tests::build::{Change, GIB, TestCluster, mk_node, mk_pdb, mk_pod, mk_volume};
+use crate::engines;
 use crate::model::{
     Allow, EphemeralKind, EphemeralVolume, NodeName, Overrides, OwnerReference, PodName, RETAINED_LABEL, Resource,
     StorageClass, Taint, Toleration, UpdateStrategy, Verdict,
