@@ -238,7 +238,7 @@ fn a_pod_whose_node_is_not_in_the_ring_is_found() {
 #[test]
 fn missing_schema_or_info_output_makes_a_node_unsafe_to_stop() {
     for (id, codes) in [
-        ("cassandra-describecluster", vec!["schema?"]),
+        ("cassandra-describecluster", vec!["health?"]),
         ("cassandra-info", vec!["quorum?"]),
         ("cassandra-netstats", vec![]),
         ("cassandra-compactionstats", vec![]),
@@ -336,19 +336,18 @@ fn a_node_that_has_joined_again_is_not_empty() {
 fn the_only_seed_of_the_remaining_nodes_is_not_removed() {
     let both = ["ca-1", "ca-2"];
     let rule = "(a starting node must reach a seed)";
-    let seeds = |text: &str| -> Vec<String> {
-        let messages = removal_objections(text, &both).into_iter();
-        messages.filter_map(|line| line.strip_prefix("settings: ").map(str::to_owned)).collect()
+    let seeds = |text: &str, remaining: &[&str]| -> Vec<String> {
+        removal_objections(text, remaining).into_iter().filter(|line| line.ends_with(rule)).collect()
     };
     for only in ["seeds \"ca-3.ca\"\n", "seeds \"127.0.0.23:7000, ca-3.ca.shop.svc\"\n"] {
-        assert_eq!(seeds(only), [format!("ca-1 and ca-2 list ca-3 as the only seed {rule}")]);
+        assert_eq!(seeds(only, &both), [format!("settings: ca-1 and ca-2 list ca-3 as the only seed {rule}")]);
     }
     for fine in ["seeds \"ca-1.ca,ca-3.ca\"\n", "seeds ca-1.ca}]\n", "seeds 'ca'\n"] {
-        assert_eq!(seeds(fine), [] as [&str; 0], "{fine}");
+        assert_eq!(seeds(fine, &both), [] as [&str; 0], "{fine}");
     }
     let unknown = "the seeds of ca-1 are unknown (cassandra.yaml not found, or it has no seeds)";
-    assert_eq!(seeds(""), [format!("{unknown} {rule}")]);
-    assert_eq!(removal_objections("seeds \"ca-3\"\n", &[]).iter().filter(|line| line.starts_with("seed")).count(), 0);
+    assert_eq!(seeds("", &both), [format!("seeds: {unknown} {rule}")]);
+    assert_eq!(seeds("seeds \"ca-3\"\n", &[]), [] as [&str; 0]);
 }
 
 #[test]

@@ -68,5 +68,5 @@ fn a_server_is_removed_from_the_cluster_after_its_pod() {
     let argv = crate::engines::argv(operation).unwrap();
     assert_eq!((pod.name.as_str(), argv[1..].join(" ")), ("consul-server-0", "force-leave consul-server-2".to_owned()));
     let plan = removal(&ENGINE, &pods(), &answers("healthy", &[]), "consul-server-2", &remaining[..1]);
-    assert!(objection_texts(&plan).iter().any(|message| message.starts_with("tolerance: 1 server would remain")));
+    assert!(objection_texts(&plan).iter().any(|message| message.starts_with("quorumKept: 1 server would remain")));
 }

@@ -204,7 +204,7 @@ fn sentinels_that_cannot_run_a_failover_or_report_another_master_are_found() {
 fn every_remaining_sentinel_forgets_the_removed_member() {
     let outputs = answers("healthy", &NODE);
     let planned = removal(&outputs, "node-2");
-    assert_eq!(objections(&planned), ["quorumKept: 2 sentinels of 3 would remain"]);
+    assert_eq!(objections(&planned), ["tolerance: 2 sentinels of 3 would remain"]);
     let steps: Vec<_> = planned.after.iter().map(|step| step.effect.to_string()).collect();
     let forget = |pod: &str| format!("make the sentinel of {pod} forget node-2 (SENTINEL RESET mymaster)");
     assert_eq!(steps, [forget("node-0"), forget("node-1")]);

@@ -108,7 +108,7 @@ mod tests {
     fn the_quorum_of_keeper_in_the_pod_of_another_database_is_unknown() {
         let mut workload = Workload::default();
         workload.template.containers = vec![ContainerSpec { ports: vec![8123, 9444], ..ContainerSpec::default() }];
-        let topology = crate::engines::clickhouse::ENGINE.read(&workload, &pods().each_ref(), &[]);
+        let topology = crate::engines::read(&crate::engines::clickhouse::ENGINE, &workload, &pods().each_ref(), &[]);
         assert!(blockers_of(&topology, "keeper-1").concat().contains("also runs clickhouse-keeper"));
     }
 

@@ -140,7 +140,7 @@ fn without_dynamic_reconfiguration_no_server_is_removed() {
 #[test]
 fn the_last_two_voters_are_not_removed() {
     let removal = removal(&ENGINE, &THREE.map(pod), &answers("healthy", &THREE), "zk-2", &["zk-0"]);
-    assert!(objection_texts(&removal).iter().any(|message| message.starts_with("tolerance: 1 voter would remain")));
+    assert!(objection_texts(&removal).iter().any(|message| message.starts_with("quorumKept: 1 voter would remain")));
 }
 
 #[test]

@@ -475,7 +475,7 @@ fn a_replica_of_the_previous_master_is_attached_only_if_the_new_one_has_its_data
         let outputs = [vec![probe_stdout("redis-0", "redis", &master)], answers("healthy", &REDIS[1..2])].concat();
         let planned = repair(&outputs, &["redis-1"], None);
         assert_eq!(
-            planned.objections.iter().any(|one| one.rule == Rule::Lag),
+            planned.objections.iter().any(|one| one.rule == Rule::Diverged),
             is_refused,
             "{previous_id}, {first_own_offset}"
         );

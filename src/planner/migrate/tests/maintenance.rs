@@ -29,7 +29,7 @@ fn plan_migration(mut cluster: TestCluster) -> Plan {
         }
     });
     cluster.snapshot.probes = answers.collect();
-    let engine = engines::by_name("elasticsearch").expect("an engine");
+    let engine = crate::engines::by_name("elasticsearch").expect("an engine");
     let situation = Situation { engine, container: Some("search"), ..situation(&cluster) };
     let id = RunId("20261121-093015-001".to_owned());
     migrate(&situation, &"db-2".into(), &Migrate::default(), id, cluster.snapshot.taken_at).expect("a plan")

@@ -8,7 +8,6 @@ mod rebuild;
 
 use super::{Migrate, finish, migrate};
 use crate::analyze::tests::build::{Change, GIB, TestCluster, mk_node, mk_pdb, mk_pod, mk_volume};
-use crate::engines;
 use crate::model::{
     Allow, EphemeralKind, EphemeralVolume, NodeName, Overrides, OwnerReference, PodName, RETAINED_LABEL, Resource,
     StorageClass, Taint, Toleration, UpdateStrategy, Verdict,
@@ -37,7 +36,7 @@ fn situation(cluster: &TestCluster) -> Situation<'_> {
         sets: vec![(&cluster.snapshot.workloads[0], cluster.report().head)],
         report: cluster.report(),
         topology: cluster.topology.clone(),
-        engine: engines::by_name("postgres").expect("PostgreSQL"),
+        engine: crate::engines::by_name("postgres").expect("PostgreSQL"),
         container: None,
         max_lag_bytes: 16 << 20,
     }

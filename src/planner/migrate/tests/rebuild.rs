@@ -9,7 +9,7 @@ use crate::planner::migrate::{Migrate, Strategy, migrate};
 use crate::planner::{Refusal, Situation, judge, undo};
 
 fn plan_with_engine(cluster: &TestCluster, engine: &str, member: &str, request: &Migrate) -> Result<Plan, Refusal> {
-    let situation = Situation { engine: engines::by_name(engine).expect("an engine"), ..situation(cluster) };
+    let situation = Situation { engine: crate::engines::by_name(engine).expect("an engine"), ..situation(cluster) };
     let request = Migrate { strategy: Strategy::Rebuild, ..request.clone() };
     let id = RunId("20261121-093015-001".to_owned());
     migrate(&situation, &PodName(member.to_owned()), &request, id, cluster.snapshot.taken_at)
