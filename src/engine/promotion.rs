@@ -388,7 +388,7 @@ impl Promotion {
 
     /// Builds the steps, unless an objection cannot be overridden: they may need a value that is missing then.
     pub(crate) fn unless_refused(objections: Vec<Objection>, plan: impl FnOnce() -> Self) -> Self {
-        let can_override = objections.iter().all(|objection| objection.can_be_overridden());
+        let can_override = objections.iter().all(Objection::can_be_overridden);
         Self { objections, ..if can_override { plan() } else { Self::default() } }
     }
 

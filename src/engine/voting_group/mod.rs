@@ -318,7 +318,7 @@ impl<'a> VotingGroup<'a> {
     /// The reasons not to remove a member whose pod is deleted first: until it is removed, it counts as a voter that is down.
     pub(crate) fn removal_objections_after_stop(&self, request: &RemovalRequest<'_>) -> Vec<Objection> {
         let (voters, mut objections) = (self.voters(), self.removal_objections(request));
-        if voters.is_on(&request.name) && objections.iter().all(|one| one.can_be_overridden()) {
+        if voters.is_on(&request.name) && objections.iter().all(Objection::can_be_overridden) {
             let rule = "the other voters need a quorum to remove a member whose pod is deleted";
             objections.extend(check_quorum(&voters, |pod| *pod == request.name, rule));
         }

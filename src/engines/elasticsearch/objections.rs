@@ -60,7 +60,7 @@ fn check_parts_known(probed: &ProbedPod<'_>, view: &ClusterView) -> impl Iterato
     let voters =
         view.coordination.why().or(view.nodes.why()).map(|why| format!("the voting configuration is unknown ({why})"));
     let unlisted = "whether the node votes is unknown (the master does not list this node)";
-    let votes = voters.or_else(|| view.row(probed.node_name()).is_none().then(|| unlisted.to_owned()));
+    let votes = configuration.or_else(|| view.row(probed.node_name()).is_none().then(|| unlisted.to_owned()));
     shards.map(|why| Rule::LastCopy.unknown(why)).into_iter().chain(votes.map(|why| Rule::Quorum.unknown(why)))
 }
 

@@ -145,7 +145,7 @@ fn member(probed: &ProbedPod<'_>, view: &ClusterView) -> Member {
     let unclassified = node.connections();
     Member {
         name: Some(node.root.name.clone()).filter(|name| *name != probed.pod.meta.name),
-        is_leader: shown_as.as_ref().is_some_and(|letters| letters.ends_with('*')),
+        is_leader: !probed.has_no_master() && listed.is_some_and(|row| view.is_master(row)),
         shown_as: shown_as.filter(|_| role.value().is_some()),
         role,
         stores_data,

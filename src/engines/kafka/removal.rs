@@ -308,7 +308,7 @@ impl Condition for WithId<BrokerState> {
         let probed_pods = read_pods(answers.pods, answers.outputs);
         let partitions = probed_pods.except(pod).find_map(ProbedPod::partitions);
         let voters = probed_pods.except(pod).find_map(|probed| probed.details.voters.as_ref().ok());
-        let votes = voters.map(|voters| voters.iter().any(|voter| voter.id == id));
+        let is_voter = voters.map(|voters| voters.iter().any(|voter| voter.id == id));
         let verdict = match self.condition {
             BrokerState::Empty => partitions.map(|partitions| {
                 let moving = partitions.iter().filter(|one| one.is_reassigning).count();
@@ -325,10 +325,10 @@ impl Condition for WithId<BrokerState> {
                 holds_if(topics.is_empty(), || format!("the replication of {} is throttled", few(&topics)))
             }),
             BrokerState::NotVoter => {
-                votes.map(|votes| holds_if(!votes, || format!("{pod} is still in the controller quorum")))
+                is_voter.map(|is_voter| holds_if(!is_voter, || format!("{pod} is still in the controller quorum")))
             }
             BrokerState::Voter => {
-                votes.map(|votes| holds_if(votes, || format!("{pod} is not in the controller quorum yet")))
+                is_voter.map(|is_voter| holds_if(is_voter, || format!("{pod} is not in the controller quorum yet")))
             }
         };
         verdict.unwrap_or_else(|| Verdict::unknown("no other broker reports the cluster state"))
