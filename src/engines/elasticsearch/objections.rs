@@ -57,7 +57,7 @@ fn shards_are(number: u64) -> String {
 
 fn check_parts_known(probed: &ProbedPod<'_>, view: &ClusterView) -> impl Iterator<Item = Objection> {
     let shards = view.shards.why().map(|why| format!("the location of the shards is unknown ({why})"));
-    let voters =
+    let configuration =
         view.coordination.why().or(view.nodes.why()).map(|why| format!("the voting configuration is unknown ({why})"));
     let unlisted = "whether the node votes is unknown (the master does not list this node)";
     let votes = configuration.or_else(|| view.row(probed.node_name()).is_none().then(|| unlisted.to_owned()));
