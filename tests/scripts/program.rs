@@ -121,7 +121,7 @@ impl StatefulSet {
         OldPrimary::Failed(failed)
     }
 
-    /// Waits until the switchover from the first member to the second is refused with an objection that has this code or override. Returns its reason.
+    /// Waits until the switchover from the first member to the second is refused with an objection that has this code. Returns its reason.
     #[track_caller]
     pub(crate) fn refusal(&self, word: &str) -> String {
         eventually("a refusal", || {
@@ -280,7 +280,12 @@ impl StatefulSet {
         let Removal { objections, before, after, .. } =
             self.with_answers(|answers| self.engine.removal(answers, &request));
         // Three pods leave two sentinels, which needs an override.
-        assert!(objections.iter().all(|objection| objection.rule.allow() == Some(Allow::Redundancy)), "{objections:?}");
+        assert!(
+            objections
+                .iter()
+                .all(|objection| objection.rule.allow() == Some(kubectl_stateful::model::Allow::Redundancy)),
+            "{objections:?}"
+        );
         self.run_steps(&before);
         self.delete_last_pod();
         self.run_steps(&after);
