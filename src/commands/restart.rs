@@ -3,21 +3,22 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::phrase;
+use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
+use crate::cluster::{Cluster, ClusterError, parse_duration};
+use crate::collect::{Diagnostics, Keep, read_diagnostics};
+use crate::execute::Interrupt;
+use crate::execute::effects::rollout;
+use crate::failure::{Failure, FailureKind};
+use crate::journal::Journals;
+use crate::model::{Allow, ContainerState, Overrides, Phase, Pod, Revision, Snapshot, Workload, WorkloadName};
+use crate::plan::{Goal, Plan, RestartKind, Revert, RollingRestart, StorageChange, WorkloadRef};
+use crate::planner::{Restart, Situation, select_pods};
 use super::Context;
 use super::change::{Change, Rolling};
 use super::namespace_args::parse_single_name;
 use super::plan_input::{PlanArgs, PlanInput, find_database, find_member, to_timeout};
 use super::status::Size;
-use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
-use crate::cluster::{Cluster, ClusterError, parse_duration};
-use crate::collect::{Diagnostics, Keep, read_diagnostics};
-use crate::execute::Interrupt;
-use crate::failure::{Failure, FailureKind};
-use crate::journal::Journals;
-use crate::model::{Allow, ContainerState, Overrides, Phase, Pod, Revision, Snapshot, Workload, WorkloadName};
-use crate::phrase;
-use crate::plan::{Goal, Plan, RestartKind, Revert, RollingRestart, StorageChange, WorkloadRef};
-use crate::planner::{Restart, Situation, select_pods};
 
 /// How many lines of the log of a broken pod are shown, and how many changes of a template.
 const SHOWN_LINES: usize = 5;
@@ -215,7 +216,7 @@ pub(super) async fn resume(
 async fn read_revisions(cluster: &Cluster, sets: &[WorkloadRef]) -> Revisions {
     let mut found = Vec::new();
     for set in sets {
-        found.extend(cluster.revisions(set).await?.into_iter().map(|revision| (set.name.clone(), revision)));
+        found.extend(rollout::revisions(cluster, set).await?.into_iter().map(|revision| (set.name.clone(), revision)));
     }
     Ok(found)
 }

@@ -2,18 +2,19 @@
 
 use std::time::Duration;
 
+use crate::engines;
+use crate::analyze::DEFAULT_MAX_LAG_BYTES;
+use crate::cluster::{Cluster, parse_duration};
+use crate::execute::effects::pod_template;
+use crate::failure::{Failure, FailureKind};
+use crate::model::Pod;
+use crate::plan::WorkloadRef;
+use crate::planner::{ScaleUp, scale_up, unverified_objection};
 use super::Context;
 use super::change::run_id;
 use super::namespace_args::parse_single_name;
 use super::plan_input::{PlanArgs, find_workload, to_timeout};
 use super::status::Size;
-use crate::analyze::DEFAULT_MAX_LAG_BYTES;
-use crate::cluster::{Cluster, parse_duration};
-use crate::engine;
-use crate::failure::{Failure, FailureKind};
-use crate::model::Pod;
-use crate::plan::WorkloadRef;
-use crate::planner::{ScaleUp, scale_up, unverified_objection};
 
 /// Arguments of `scale-up`.
 #[derive(Clone, Debug, clap::Args)]
@@ -77,10 +78,10 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         Some(1..=MAX_ADDED) => {}
         Some(added) => return Err(usage(format!("one run adds at most {MAX_ADDED} members, not {added}"))),
     }
-    let (engine, _) = engine::recognise(&workload, criteria.engine.as_deref());
+    let (engine, _) = engines::recognise(&workload, criteria.engine.as_deref());
     let template = Pod { containers: workload.template.containers.clone(), ..Pod::default() };
-    let server = engine::container(engine, &workload, &template, input.container.as_deref());
-    let server = server.filter(|_| engine::needs_launch_settings(engine));
+    let server = engines::container(engine, &workload, &template, input.container.as_deref());
+    let server = server.filter(|_| engine.addition.needs_launch_settings());
     let build_plan = async || {
         let snapshot = input.read(context, &cluster, &criteria).await?;
         let replicas = input.situation(&snapshot, &criteria)?.replicas();
@@ -90,7 +91,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         }
         // Read after the snapshot: if the template changes in between, the revision in the plan is outdated and stops the run.
         let launch_settings = match &server {
-            Some(server) => cluster.launch_settings(&workload_ref, server.as_str()).await?,
+            Some(server) => pod_template::launch_settings(&cluster, &workload_ref, server.as_str()).await?,
             None => Vec::new(),
         };
         let (overrides, step_timeout) = (args.allow.overrides(), args.step_timeout.map(to_timeout));
@@ -98,7 +99,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         let now = (context.now)();
         scale_up(&input.situation(&snapshot, &criteria)?, &request, run_id(now), now).map_err(|mut refusal| {
             // Most engines need this flag, so it is named with the other reasons and not after them.
-            let needs_flag = !change.unverified && !engine::is_addition_verified(engine);
+            let needs_flag = !change.unverified && !engine.addition.is_verified;
             refusal.objections.extend(needs_flag.then(|| unverified_objection(engine)));
             change.refusal_failure(&refusal)
         })

@@ -1,36 +1,36 @@
 //! Clusters without a primary whose members are queried one by one: the state and the blockers of each.
 
-use std::collections::BTreeSet;
-
+use super::answer::common_value;
+use super::probed::{ProbedPod, ProbedPods};
 use crate::model::{
     Code, Finding, Known, Member, Objection, Part, Pod, ProbeOutput, Role, Rule, Sessions, Severity, Topology,
 };
 
 /// The state of one member.
-pub(super) struct Peer {
+pub(crate) struct Peer {
     /// The engine's name of the member.
-    pub(super) name: String,
+    pub(crate) name: String,
     /// Whether it takes part in the cluster.
-    pub(super) serves: bool,
+    pub(crate) serves: bool,
     /// Its state in the engine's own term; `None` if there is nothing to add to `serves`.
-    pub(super) shown_as: Option<String>,
+    pub(crate) shown_as: Option<String>,
     /// Its part of the cluster's data.
-    pub(super) share: Option<String>,
+    pub(crate) share: Option<String>,
     /// The number of client connections.
-    pub(super) connections: Known<u32>,
+    pub(crate) connections: Known<u32>,
     /// The server's version.
-    pub(super) version: Known<String>,
+    pub(crate) version: Known<String>,
     /// Whether it has neither data nor a vote any more.
-    pub(super) is_removed: Known<bool>,
+    pub(crate) is_removed: Known<bool>,
     /// The parts of which it has a copy, as it reports them.
-    pub(super) parts: Vec<Part>,
+    pub(crate) parts: Vec<Part>,
     /// Other reasons not to take it down.
-    pub(super) objections: Vec<Objection>,
+    pub(crate) objections: Vec<Objection>,
 }
 
 impl Peer {
     /// Creates a member that takes part in the cluster, and of which nothing else is known.
-    pub(super) fn named(name: String) -> Self {
+    pub(crate) fn named(name: String) -> Self {
         Self {
             name,
             serves: true,
@@ -46,8 +46,12 @@ impl Peer {
 }
 
 /// Builds the topology from the state of each member.
-pub(super) fn topology(pods: &[&Pod], read: impl Fn(&Pod) -> Result<Peer, String>) -> Topology {
-    let members: Vec<(&Pod, Result<Peer, String>)> = pods.iter().map(|pod| (*pod, read(pod))).collect();
+pub(crate) fn topology<'a, S, D>(
+    probed_pods: &ProbedPods<'a, S, D>,
+    read: impl Fn(&ProbedPod<'a, S, D>) -> Result<Peer, String>,
+) -> Topology {
+    let members: Vec<(&Pod, Result<Peer, String>)> =
+        probed_pods.iter().map(|probed| (probed.pod, read(probed))).collect();
     let known = || members.iter().filter_map(|(pod, member)| Some((*pod, member.as_ref().ok()?)));
     Topology {
         version: version(&members),
@@ -63,7 +67,7 @@ pub(super) fn topology(pods: &[&Pod], read: impl Fn(&Pod) -> Result<Peer, String
 
 /// Adds an objection to all other members for each member that was queried and did not respond: the others may take a minute to report it
 /// as down.
-pub(super) fn unresponsive_peers(members: &[Member], outputs: &[&ProbeOutput]) -> Vec<Objection> {
+pub(crate) fn unresponsive_peers(members: &[Member], outputs: &[&ProbeOutput]) -> Vec<Objection> {
     let was_probed = |peer: &&Member| outputs.iter().any(|output| output.pod == peer.pod);
     let responded = |peer: &&Member| peer.role.value().is_some();
     let unresponsive = members.iter().filter(was_probed).filter_map(|peer| Some((&peer.pod, peer.role.why()?)));
@@ -94,15 +98,10 @@ fn member(pod: &Pod, peer: &Result<Peer, String>) -> Member {
 
 /// A member that is running but takes no part in the cluster.
 fn outside_cluster(pod: &Pod, peer: &Peer) -> Finding {
-    let subject = format!("pod/{}", pod.meta.name);
     let state = peer.shown_as.as_deref().unwrap_or("not a member");
-    Finding::new(
-        Severity::Warning,
-        Code::MemberNotServing,
-        &subject,
-        format!("{subject} is running but takes no part in the cluster: {state}"),
-    )
-    .why("its data is unavailable")
+    Finding::new(Severity::Warning, Code::MemberNotServing, pod, "is running but takes no part in the cluster")
+        .evidence(state)
+        .why("its data is unavailable")
 }
 
 /// Returns the version if all members have the same.
@@ -110,10 +109,5 @@ fn version(members: &[(&Pod, Result<Peer, String>)]) -> Known<String> {
     let version_of =
         |peer: &Result<Peer, String>| peer.as_ref().map_or_else(Known::unknown, |peer| peer.version.clone());
     let versions: Vec<Known<String>> = members.iter().map(|(_, peer)| version_of(peer)).collect();
-    let distinct: BTreeSet<&str> = versions.iter().filter_map(Known::value).map(String::as_str).collect();
-    match distinct.into_iter().collect::<Vec<_>>().as_slice() {
-        [] => Known::unknown(versions.iter().find_map(Known::why).unwrap_or("no pods")),
-        [peer] => Known::Value((*peer).to_owned()),
-        several => Known::unknown(format!("members differ: {}", several.join(", "))),
-    }
+    common_value(versions.iter().filter_map(Known::value).map(String::as_str), versions.iter().find_map(Known::why))
 }

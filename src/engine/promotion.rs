@@ -1,18 +1,16 @@
 //! The request for a switchover or failover, and the steps that an engine returns for it.
 
 use super::ProbeAnswers;
-use crate::model::{ContainerName, Known, Objection, Pod, PodName, Probe, Rule, Verdict, Workload};
+use crate::model::{ContainerName, Known, Objection, Pod, PodName, Probe, Rule, Workload};
 use crate::phrase::{command, kubectl};
-use crate::plan::{Check, Effect, EngineCheck, ObjectRef, Operation, Process, Step, Timeout, Undo};
+use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Operation, Process, Step, Timeout, Undo};
 
 /// An engine's functions for switchover and failover.
 pub struct Promoter {
     /// The port for clients, if a container declares none.
     pub default_port: u16,
     /// See [`Engine::promotion`](super::Engine::promotion).
-    pub(super) plan: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Promotion,
-    /// Evaluates a check; `None` if it is not one of a promotion.
-    pub(super) judge: fn(&EngineCheck, &ProbeAnswers<'_>) -> Option<Verdict>,
+    pub(crate) plan: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Promotion,
     /// Returns the probe for data that exists only on the old primary: a read-only command in its container. `None` if no command can run
     /// there, or if there cannot be such data.
     pub measure_data_loss: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Option<Probe>,
@@ -23,40 +21,53 @@ pub struct Promoter {
     pub disconnect_clients: fn() -> Option<Operation>,
     /// Returns the primary that a candidate would replace, if there are several primaries, each for a part of the data.
     pub shard_primary_of: fn(&ProbeAnswers<'_>, &PodName) -> Option<PodName>,
-    /// Whether a failover manager (Patroni, Sentinel) decides who accepts writes. A failed primary that restarts then need not be fenced.
-    pub has_failover_manager: fn(&ProbeAnswers<'_>) -> bool,
-    /// Refuses a promotion because a failover manager that cannot be asked decides the roles.
-    pub other_manager: fn(&ProbeAnswers<'_>) -> Option<Objection>,
+    pub manager: FailoverManager,
     /// Returns why the server in a container may lose its role when its pod is recreated.
     pub unsaved_role: fn(&ProbeAnswers<'_>, &Workload, &PodName, &ContainerName) -> Option<String>,
     /// The evidence that the volume of a replica has the configuration of a primary, as after a manual switchover.
     pub saved_as_primary: fn(&ProbeAnswers<'_>, &Workload, &PodName, &ContainerName) -> Option<String>,
-    /// Returns the checks that the failover manager is not about to replace a primary. Only then may the fence of an abandoned run end.
+}
+
+/// The part of an engine that can decide by itself who accepts writes: Patroni, Sentinel, Group Replication.
+pub struct FailoverManager {
+    /// Whether it decides in this database. A failed primary that restarts then need not be fenced.
+    pub is_active: fn(&ProbeAnswers<'_>) -> bool,
+    /// Whether it also decides if an operator has created the StatefulSet.
+    pub overrules_operator: bool,
+    /// Refuses a promotion because a failover manager that cannot be asked decides the roles.
+    pub check_no_other: fn(&ProbeAnswers<'_>) -> Option<Objection>,
+    /// Returns the checks that it is not about to replace a primary. Only then may the fence of an abandoned run end.
     pub stays_primary: fn(&MemberServer) -> Vec<Check>,
     /// The hint for a failover that is refused because too few members are up.
     pub quorum_loss_hint: fn(&ProbeAnswers<'_>) -> Option<&'static str>,
 }
 
+impl FailoverManager {
+    pub(crate) const NONE: Self = Self {
+        is_active: |_| false,
+        overrules_operator: false,
+        check_no_other: |_| None,
+        stays_primary: |_| Vec::new(),
+        quorum_loss_hint: |_| None,
+    };
+}
+
 impl Promoter {
     /// Creates the functions of an engine with one primary and no failover manager.
-    pub(super) const fn new(
+    pub(crate) const fn new(
         plan: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Promotion,
         default_port: u16,
     ) -> Self {
         Self {
             plan,
             default_port,
-            judge: |_, _| None,
             measure_data_loss: |_, _| None,
             repair: |_, _| None,
             disconnect_clients: || None,
             shard_primary_of: |_, _| None,
-            has_failover_manager: |_| false,
-            other_manager: |_| None,
+            manager: FailoverManager::NONE,
             unsaved_role: |_, _, _, _| None,
             saved_as_primary: |_, _, _, _| None,
-            stays_primary: |_| Vec::new(),
-            quorum_loss_hint: |_| None,
         }
     }
 }
@@ -72,8 +83,13 @@ pub struct MemberServer {
 }
 
 impl MemberServer {
+    /// A container in which commands run, and to which no member has to connect.
+    pub(crate) fn in_container(pod: &Pod, container: ContainerName) -> Self {
+        Self { pod: ObjectRef::of(&pod.meta), container, host: None }
+    }
+
     /// The hint for replicas that do not replicate from this primary.
-    pub(super) fn repair_hint(&self) -> String {
+    pub(crate) fn repair_hint(&self) -> String {
         format!("`{}` makes all members replicate from it", command("promote --to {}", &[&self.pod.name]))
     }
 
@@ -84,7 +100,7 @@ impl MemberServer {
     }
 
     /// A step that takes the member out of service before its restart, and can be repeated.
-    pub(super) fn drain(&self, description: String, operation: Operation, undo: Undo) -> Step {
+    pub(crate) fn drain(&self, description: String, operation: Operation, undo: Undo) -> Step {
         Step::idempotent(self.command(description, operation), undo, Timeout::seconds(300))
     }
 
@@ -180,7 +196,7 @@ pub struct FailedPrimary {
 
 impl FailedPrimary {
     /// Why no command can run in its pod.
-    pub(super) fn why_unmeasurable(&self) -> String {
+    pub(crate) fn why_unmeasurable(&self) -> String {
         if self.node_ready {
             format!("no container is running in {}", self.pod)
         } else {
@@ -189,7 +205,7 @@ impl FailedPrimary {
     }
 
     /// Refuses a failover with a member that cannot replicate from the candidate. The override leaves it out.
-    pub(super) fn diverged_replica(name: &str, evidence: &str) -> Objection {
+    pub(crate) fn diverged_replica(name: &str, evidence: &str) -> Objection {
         let rule = "it may have data that the candidate does not have, and cannot replicate from it";
         Rule::Diverged
             .permanent(format!("{name} {evidence}"))
@@ -199,7 +215,7 @@ impl FailedPrimary {
     }
 
     /// Refuses a failover while a replica is connected to the failed primary. `timeout` names the setting after which a dead connection ends.
-    pub(super) fn still_connected(&self, replica: &str, timeout: &str) -> Objection {
+    pub(crate) fn still_connected(&self, replica: &str, timeout: &str) -> Objection {
         let (pod, node) = (&self.pod, &self.node.name);
         let objection = |rule: String| {
             Rule::PrimaryResponds.transient(format!("{replica} still reports a connection to {pod}")).limit(rule).hint(
@@ -224,6 +240,12 @@ pub struct DataLoss {
     pub transactions: Known<u64>,
     /// An indirect measure for the plan's summary, such as the age of the candidate's last transaction.
     pub estimate: Option<String>,
+}
+
+impl DataLoss {
+    pub(crate) fn unknown(why: String) -> Self {
+        Self { bytes: Known::unknown(&why), transactions: Known::Unknown(why), estimate: None }
+    }
 }
 
 /// How the volumes of the failed primary are prepared before it may start again as a replica.
@@ -286,18 +308,9 @@ pub struct RepairRequest<'a> {
 }
 
 impl RepairRequest<'_> {
-    /// Reads the states of the primary and of the replicas.
-    pub(super) fn read_all<T>(
-        &self,
-        read: impl Fn(&MemberServer) -> Option<T>,
-    ) -> Option<(T, Vec<(&MemberServer, T)>)> {
-        let replicas = self.replicas.iter().map(|member| Some((member, read(member)?)));
-        Some((read(&self.primary)?, replicas.collect::<Option<_>>()?))
-    }
-
     /// Refuses a promotion while a member is configured to replicate from a server outside the StatefulSet, or from a member that was
     /// scaled away: that server may be the primary.
-    pub(super) fn check_upstream(
+    pub(crate) fn check_upstream(
         &self,
         answers: &ProbeAnswers<'_>,
         member: &MemberServer,
@@ -321,54 +334,6 @@ impl RepairRequest<'_> {
             }
             None => objection.hint("an address may be that of a member's former pod").under(Rule::UpstreamUnknown),
         })
-    }
-}
-
-/// The members of a switchover and their reported states.
-pub(super) struct MemberAnswers<'a, T> {
-    /// The old primary.
-    pub(super) from: &'a MemberServer,
-    /// Its state.
-    pub(super) primary: T,
-    /// The state of the candidate.
-    pub(super) candidate: T,
-    /// The other members and their states.
-    pub(super) siblings: Vec<(&'a MemberServer, T)>,
-}
-
-impl PromotionRequest<'_> {
-    /// Returns the old primary of a switchover.
-    ///
-    /// # Errors
-    /// If it does not respond.
-    pub(super) fn healthy_primary(&self) -> Result<&MemberServer, Objection> {
-        match &self.old_primary {
-            OldPrimary::Healthy(member) => Ok(member),
-            OldPrimary::Failed(failed) => {
-                let measured = format!("{} does not respond", failed.pod);
-                Err(Rule::NoPrimary.unknown(measured))
-            }
-        }
-    }
-
-    /// Reads the state of every member; `read` returns the reason if that is impossible.
-    ///
-    /// # Errors
-    /// If a member did not respond.
-    pub(super) fn read_all<T>(
-        &self,
-        read: impl Fn(&MemberServer) -> Result<T, String>,
-    ) -> Result<MemberAnswers<'_, T>, Objection> {
-        let read = |member: &MemberServer| {
-            read(member).map_err(|why| {
-                let measured = format!("{} does not respond: {why}", member.pod.name);
-                Rule::Unresponsive.unknown(measured)
-            })
-        };
-        let from = self.healthy_primary()?;
-        let (primary, candidate) = (read(from)?, read(&self.candidate)?);
-        let siblings = self.siblings.iter().map(|member| Ok((member, read(member)?))).collect::<Result<_, _>>()?;
-        Ok(MemberAnswers { from, primary, candidate, siblings })
     }
 }
 
@@ -417,9 +382,13 @@ pub struct Promotion {
 }
 
 impl Promotion {
+    pub(crate) fn refused(objections: Vec<Objection>) -> Self {
+        Self { objections, ..Self::default() }
+    }
+
     /// Builds the steps, unless an objection cannot be overridden: they may need a value that is missing then.
-    pub(super) fn unless_refused(objections: Vec<Objection>, plan: impl FnOnce() -> Self) -> Self {
-        let can_override = objections.iter().all(|objection| objection.can_be_overridden());
+    pub(crate) fn unless_refused(objections: Vec<Objection>, plan: impl FnOnce() -> Self) -> Self {
+        let can_override = objections.iter().all(Objection::can_be_overridden);
         Self { objections, ..if can_override { plan() } else { Self::default() } }
     }
 
@@ -430,6 +399,17 @@ impl Promotion {
             Some(description) => objection.hint(description),
             None => objection,
         };
-        Self { objections: vec![objection], ..Self::default() }
+        Self::refused(vec![objection])
     }
+}
+
+/// A step without preconditions.
+pub(crate) fn step(
+    effect: Effect,
+    applied_when: AppliedWhen,
+    ensures: Vec<Check>,
+    undo: Undo,
+    timeout: Timeout,
+) -> Step {
+    Step { applied_when, ensures, ..Step::idempotent(effect, undo, timeout) }
 }

@@ -1,12 +1,16 @@
-//! Removal and maintenance of a member: the types and checks that engines share.
+//! Removal of a member: the types and checks that engines share.
 
+use super::MemberServer;
+use super::condition::{Condition, WithId};
+use super::operation::Definition;
+use super::probed::{self, ProbedPods};
 use super::voting_group::VoterRemoval;
 use crate::model::{
     self, ContainerName, Known, Measure, Objection, ObjectionKind, Pod, PodName, ProbeOutput, Rule, Topology, Verdict,
     Workload,
 };
 use crate::phrase::count;
-use crate::plan::{Check, EngineCheck, ObjectRef, Step};
+use crate::plan::{AppliedWhen, Check, Effect, Operation, Step, Undo};
 
 /// The output of the probes, as text and parsed.
 pub struct ProbeAnswers<'a> {
@@ -18,26 +22,21 @@ pub struct ProbeAnswers<'a> {
     pub topology: &'a Topology,
 }
 
-impl ProbeAnswers<'_> {
-    /// Returns the first usable result from the pods that `include` selects. The pod to be removed is usually skipped: its view may be stale.
-    pub(super) fn first_answer<T>(
-        &self,
-        include: impl Fn(&Pod) -> bool,
-        read: impl Fn(&Pod) -> Result<T, String>,
-    ) -> Result<T, String> {
-        let results = self.pods.iter().filter(|pod| include(pod)).map(|pod| read(pod));
-        results.reduce(Result::or).unwrap_or_else(|| Err("there is no other pod to query".to_owned()))
+impl<'a> ProbeAnswers<'a> {
+    /// See [`probed::parse`].
+    pub(crate) fn parse<S>(&self, read: impl Fn(&[&'a ProbeOutput], &Pod) -> Result<S, String>) -> ProbedPods<'a, S> {
+        probed::parse(self.pods, self.outputs, read)
     }
 }
 
 /// How an engine removes a member.
-pub(super) enum RemovalMethod {
+pub(crate) enum RemovalMethod {
     /// The user removes it with the commands in this hint. Until then, [`Member::is_removed`](model::Member::is_removed) refuses.
     Manual(&'static str),
     /// One command removes it from the voters, after its pod is deleted.
     Voter(VoterRemoval),
-    /// One function plans the steps, and the other evaluates their checks.
-    Steps(fn(&ProbeAnswers<'_>, &RemovalRequest<'_>) -> Removal, fn(&EngineCheck, &ProbeAnswers<'_>) -> Verdict),
+    /// This function plans the steps.
+    Steps(fn(&ProbeAnswers<'_>, &RemovalRequest<'_>) -> Removal),
 }
 
 /// The removal of a member.
@@ -57,7 +56,7 @@ impl RemovalRequest<'_> {
     /// Refuses the removal because the member's state in the cluster is unknown.
     pub fn refuse_unknown(&self, why: &str, rule: &str) -> Removal {
         let measured = format!("the state of {} in the cluster is unknown ({why})", self.name);
-        Removal { objections: vec![Rule::NotRead.unknown(measured).limit(rule)], ..Removal::default() }
+        Removal::refused(vec![Rule::NotRead.unknown(measured).limit(rule)])
     }
 
     /// Whether a pod remains. Several may be removed, one after another.
@@ -71,15 +70,60 @@ impl RemovalRequest<'_> {
     }
 
     /// Returns any remaining pod in which a command can run.
-    pub fn any_remaining_pod(&self) -> Option<(ObjectRef, ContainerName)> {
-        self.remaining.iter().find_map(|(pod, _)| self.exec_target(&pod.name()))
+    pub(crate) fn any_remaining_server(&self) -> Option<MemberServer> {
+        self.remaining.iter().find_map(|(pod, _)| self.remaining_server(&pod.name()))
     }
 
-    /// Returns a remaining pod with its container, if a command can run in it.
-    pub fn exec_target(&self, pod: &PodName) -> Option<(ObjectRef, ContainerName)> {
+    /// Returns a remaining pod, if a command can run in it.
+    pub(crate) fn remaining_server(&self, pod: &PodName) -> Option<MemberServer> {
         let (pod, container) = self.remaining.iter().find(|(one, _)| one.meta.name == pod.0)?;
-        Some((ObjectRef::of(&pod.meta), container.clone()?))
+        Some(MemberServer::in_container(pod, container.clone()?))
     }
+
+    /// Returns the pod to be removed, if a command can run in it.
+    pub(crate) fn own_server(&self, pod: &Pod) -> Option<MemberServer> {
+        Some(MemberServer::in_container(pod, self.container.clone()?))
+    }
+
+    /// Prepares the removal of the member with this ID through any remaining pod.
+    pub(crate) fn admin(&self, id: &str) -> Option<ClusterAdmin<'_>> {
+        Some(ClusterAdmin { via: self.any_remaining_server()?, name: self.name.as_str(), id: id.to_owned() })
+    }
+
+    /// Makes a step start only while the member is still safe to remove.
+    pub(crate) fn when_safe(&self, mut step: Step) -> Step {
+        step.requires.push(Check::SafeToRemove { pod: self.name.clone() });
+        step
+    }
+}
+
+/// Takes a member out of its cluster with commands in a remaining pod.
+pub(crate) struct ClusterAdmin<'a> {
+    pub(crate) via: MemberServer,
+    /// The pod to be removed.
+    pub(crate) name: &'a str,
+    /// What the cluster calls its member.
+    pub(crate) id: String,
+}
+
+impl ClusterAdmin<'_> {
+    /// Builds a check of the member; `predicate` follows the name of its pod.
+    pub(crate) fn check<C>(&self, condition: C, predicate: &str) -> Check
+    where
+        WithId<C>: Condition,
+    {
+        WithId::new(&self.id, condition).of(self.name, format!("{} {predicate}", self.name))
+    }
+
+    /// Builds an operation whose first argument is the member.
+    pub(crate) fn operation(&self, definition: &Definition, more: &[&str]) -> Operation {
+        definition.with(&[&[self.id.as_str()], more].concat())
+    }
+}
+
+/// An undo that is done when `done` holds, like [`Step::observed`].
+pub(crate) fn observed_undo(effect: Effect, done: Check) -> Undo {
+    Undo::by(effect, AppliedWhen::Observed(done.clone()), vec![done])
 }
 
 /// An engine's part of a removal plan.
@@ -108,7 +152,7 @@ pub struct Removal {
 }
 
 /// Makes it unknown whether the members are safe to stop or to remove, if their pods declare a port of a server that was not queried.
-pub(super) fn with_other_server(mut topology: Topology, workload: &Workload, ports: &[u16], why: &str) -> Topology {
+pub(crate) fn with_other_server(mut topology: Topology, workload: &Workload, ports: &[u16], why: &str) -> Topology {
     if workload.template.containers.iter().flat_map(|container| &container.ports).any(|port| ports.contains(port)) {
         let blocker = |pod| Rule::OtherServer.unknown(why).about(pod);
         topology.objections.extend(topology.members.iter().map(|member| blocker(member.pod.clone())));
@@ -117,14 +161,14 @@ pub(super) fn with_other_server(mut topology: Topology, workload: &Workload, por
 }
 
 /// Refuses to remove a member together with a server that was not queried.
-pub(super) fn check_other_server(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Vec<Objection> {
+pub(crate) fn check_other_server(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Vec<Objection> {
     let rule = "every server in a pod must be removed from its cluster";
     let objections = current_objections(answers, request, rule, |blocker| blocker.rule == Rule::OtherServer);
     objections.filter(|_| !request.remaining.is_empty()).collect()
 }
 
 /// Refuses to delete the pod of a member that is still part of its cluster.
-pub(super) fn require_removed(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>, hint: &str) -> Removal {
+pub(crate) fn require_removed(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>, hint: &str) -> Removal {
     let (name, rule) = (&request.name, "a member must be removed from its cluster before its pod is deleted");
     let member = answers.topology.member(name);
     let (kind, measured) = match member.map_or_else(|| Known::unknown("pod not found"), |one| one.is_removed.clone()) {
@@ -134,24 +178,16 @@ pub(super) fn require_removed(answers: &ProbeAnswers<'_>, request: &RemovalReque
             (ObjectionKind::Unknown, format!("it is unknown whether {name} is still part of its cluster ({why})"))
         }
     };
-    Removal {
-        objections: vec![Rule::StillMember.objection(kind, measured).limit(rule).hint(hint)],
-        ..Removal::default()
-    }
-}
-
-/// The verdict on a check that the engine does not have.
-pub(super) fn no_checks(check: &EngineCheck, _answers: &ProbeAnswers<'_>) -> Verdict {
-    Verdict::broken(format!("there is no check named {}", check.code))
+    Removal::refused(vec![Rule::StillMember.objection(kind, measured).limit(rule).hint(hint)])
 }
 
 /// The reason why a member cannot start with empty volumes.
-pub(super) fn no_resync(measured: impl Into<String>) -> Objection {
+pub(crate) fn no_resync(measured: impl Into<String>) -> Objection {
     Rule::Resync.permanent(measured)
 }
 
 /// The reason not to remove a member that is in no cluster with the others, but not empty either.
-pub(super) fn other_cluster(name: &PodName) -> Objection {
+pub(crate) fn other_cluster(name: &PodName) -> Objection {
     let measured = format!("{name} is not in the cluster of the remaining members, but serves data of its own");
     let rule = "its data would be lost: no other member has it";
     Rule::CopyKept.permanent(measured).limit(rule)
@@ -160,7 +196,7 @@ pub(super) fn other_cluster(name: &PodName) -> Objection {
 /// The reason not to remove a replica, or a member that is down, from which others replicate; `hint` says how to move them.
 ///
 /// A member that is down lists no replicas, so their configured sources count, too.
-pub(super) fn check_no_followers(answers: &ProbeAnswers<'_>, name: &PodName, hint: &str) -> Option<Objection> {
+pub(crate) fn check_no_followers(answers: &ProbeAnswers<'_>, name: &PodName, hint: &str) -> Option<Objection> {
     let topology = answers.topology;
     let member = topology.member(name);
     if member
@@ -183,7 +219,7 @@ pub(super) fn check_no_followers(answers: &ProbeAnswers<'_>, name: &PodName, hin
 }
 
 /// The reason not to remove the last pod of a StatefulSet from a cluster that continues outside its database.
-pub(super) fn last_pod(request: &RemovalRequest<'_>) -> Option<Objection> {
+pub(crate) fn last_pod(request: &RemovalRequest<'_>) -> Option<Objection> {
     request.remaining.is_empty().then(|| {
         let measured = format!("no pod of {} would remain", request.workload.display());
         let rule = "a member is removed from its cluster by commands in another pod of its database";
@@ -195,7 +231,7 @@ pub(super) fn last_pod(request: &RemovalRequest<'_>) -> Option<Objection> {
 }
 
 /// The reason not to remove several members if the plan lists where the data of each one goes.
-pub(super) fn one_per_run() -> Objection {
+pub(crate) fn one_per_run() -> Objection {
     let rule = "where the data of a member goes depends on the removal before";
     Rule::Unsupported
         .permanent("several members with data would be removed in one run")
@@ -204,7 +240,7 @@ pub(super) fn one_per_run() -> Objection {
 }
 
 /// Converts the member's blockers that `applies` accepts into objections. Measured blockers are transient.
-pub(super) fn current_objections<'a>(
+pub(crate) fn current_objections<'a>(
     answers: &'a ProbeAnswers<'_>,
     request: &'a RemovalRequest<'_>,
     rule: &'a str,
@@ -217,12 +253,12 @@ pub(super) fn current_objections<'a>(
 }
 
 /// The verdict of a single condition.
-pub(super) fn holds_if(holds: bool, why: impl FnOnce() -> String) -> Verdict {
+pub(crate) fn holds_if(holds: bool, why: impl FnOnce() -> String) -> Verdict {
     if holds { Verdict::Holds } else { Verdict::not_yet(why()) }
 }
 
 /// The verdict of a condition that no element is left: "3 queues still on mq-2", with their number.
-pub(super) fn none_remaining(left: usize, noun: &str, state: &str) -> Verdict {
+pub(crate) fn none_remaining(left: usize, noun: &str, state: &str) -> Verdict {
     if left == 0 {
         return Verdict::Holds;
     }
@@ -231,9 +267,13 @@ pub(super) fn none_remaining(left: usize, noun: &str, state: &str) -> Verdict {
 }
 
 impl Removal {
+    pub(crate) fn refused(objections: Vec<Objection>) -> Self {
+        Self { objections, ..Self::default() }
+    }
+
     /// Creates a removal whose only step takes the member out of its cluster. Its result is checked again before the pod and the PVCs are
     /// deleted: another user may add the member again in the meantime.
-    pub(super) fn in_one_step(step: Option<Step>, objections: Vec<Objection>) -> Self {
+    pub(crate) fn in_one_step(step: Option<Step>, objections: Vec<Objection>) -> Self {
         let removed_when: Vec<Check> = step.iter().flat_map(|step| step.ensures.clone()).collect();
         let still_empty = removed_when.first().cloned();
         Self { objections, before: step.into_iter().collect(), still_empty, removed_when, ..Self::default() }
@@ -247,26 +287,12 @@ impl Removal {
                 "a member must be removed from its cluster before its pod is deleted, or quorum and data can be lost",
             )
             .hint("override this only if its members have neither votes nor data that the others need");
-        Self { objections: vec![objection], ..Self::default() }
+        Self::refused(vec![objection])
     }
 }
 
-/// An engine's steps around a short downtime of a member: its pod is deleted, and a new one mounts its volumes. Empty if the other
-/// members only wait for it.
-#[derive(Clone, Debug, Default)]
-pub struct Maintenance {
-    /// Reasons not to take the member down.
-    pub objections: Vec<Objection>,
-    /// Steps before it is taken down.
-    pub before: Vec<Step>,
-    /// Checks that the member has rejoined. Its pod may become ready only after the steps in `after`.
-    pub rejoined_when: Vec<Check>,
-    /// Steps after it has rejoined.
-    pub after: Vec<Step>,
-}
-
 /// A reason not to stop a member, as one not to remove it. No override applies: what is downtime during a restart lasts after a removal.
-pub(super) fn for_good(objection: Objection) -> Objection {
+pub(crate) fn for_good(objection: Objection) -> Objection {
     let pairs = [
         (Rule::LastCopy, Rule::CopyKept),
         (Rule::Quorum, Rule::QuorumKept),

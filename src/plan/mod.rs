@@ -236,8 +236,7 @@ pub struct Plan {
     /// Notes for people: which PVCs are kept, what cannot be undone.
     pub notes: Vec<String>,
     /// Those of the notes that matter only after the run.
-    #[serde(skip)]
-    pub cleanup_notes: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] pub cleanup_notes: Vec<String>,
     /// Notes that apply only until the run has finished.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub interim_notes: Vec<String>,

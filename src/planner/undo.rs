@@ -4,10 +4,7 @@ use jiff::Timestamp;
 
 use crate::model::{Objection, PodName, Rule, Snapshot, Verdict};
 use crate::phrase::kubectl;
-use crate::plan::{
-    Check, Effect, EngineCheck, Goal, ObjectRef, Phase, Plan, Progress, RelocatedClaim, ResizeCheck, ResizeEffect,
-    RestartCheck, Run, RunId, Stage, Step, Timeout, Undo, UndoRules, VolumeChoice, When,
-};
+use crate::plan::{Check, Effect, EngineCheck, Goal, ObjectRef, Phase, Plan, Progress, RelocatedClaim, ResizeCheck, ResizeEffect, RestartCheck, Run, RunId, Stage, Step, Timeout, Undo, UndoRules, VolumeChoice, When};
 
 /// The minimum timeout of a step. A short timeout of the run may be why it stopped, and must not stop the undo as well.
 const MIN_STEP_TIMEOUT: Timeout = Timeout::seconds(10 * 60);

@@ -2,12 +2,13 @@
 
 use serde::Serialize;
 
+use crate::{engines, phrase};
+use crate::plan::{Check, Effect, Goal, JournalEvent, Plan, RestartCheck, Run};
 use super::Screen;
 use super::paragraph::Paragraph;
-use super::plan::{self, Detail};
+use super::plan::{Detail, self};
 use super::style::{DIM, HEADLINE, PLAIN};
-use crate::phrase;
-use crate::plan::{Check, Effect, Goal, JournalEvent, Plan, RestartCheck, Run};
+use itertools::Itertools;
 
 /// The remaining actions of a rolling restart.
 #[derive(Serialize)]
@@ -61,7 +62,7 @@ pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
             write(&mut out, "      ", &line, PLAIN);
         }
     }
-    out += &plan::notes(&outline.accepted.iter().map(ToString::to_string).collect::<Vec<_>>(), screen);
+    out += &plan::notes(&outline.accepted.iter().map(ToString::to_string).unique().collect::<Vec<_>>(), screen);
     out += &plan::notes(&outline.notes, screen);
     if detail == Detail::Effect {
         write(&mut out, "  ", "-o wide shows the steps of each action, with their checks", DIM);
@@ -87,12 +88,14 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
             let times = run.entries.first().zip(run.entries.last());
             let seconds = times.map_or(0, |(first, last)| last.at.duration_since(first.at).as_secs());
             let mut checks = plan.steps().flat_map(|step| &step.ensures);
-            let state =
-                match (checks.any(|check| matches!(check, Check::Restart(RestartCheck::Rejoined(_)))), &*plan.engine) {
-                    (false, _) => "not ready yet",
-                    (true, "generic") => "ready",
-                    (true, _) => "ready and in sync",
-                };
+            let state = match (
+                checks.any(|check| matches!(check, Check::Restart(RestartCheck::Rejoined(_)))),
+                engines::is_generic(&plan.engine),
+            ) {
+                (false, _) => "not ready yet",
+                (true, true) => "ready",
+                (true, false) => "ready and in sync",
+            };
             format!("{pod} restarted in {}, {state}", phrase::duration(seconds))
         }
         Goal::Promote { from: Some(from), to, .. } => {

@@ -250,7 +250,7 @@ fn resume_repeats_the_final_pass() {
         scene.cluster(|cluster| cluster.remove(&format!("leases/{lease}")));
     }
     let first = &scene.status("db")["findings"][0];
-    assert!(first["why"].as_str().unwrap().starts_with("db-0 stays down until `resume` or `undo`"), "{first}");
+    assert!(first["why"].as_str().unwrap().starts_with("db-0 stays down until `resume`;"), "{first}");
     remove_taints_and_cordons(&scene);
     run_and_drain(&scene, "node-1");
     let output = scene.run(&RESUME).expect_exit(0);

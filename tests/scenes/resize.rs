@@ -344,7 +344,7 @@ fn nothing_changes_before_all_snapshots_are_ready() {
 }
 
 #[test]
-fn resumed_snapshots_are_not_reported_as_the_whole_change() {
+fn a_resize_continues_after_its_resumed_snapshots() {
     let scene = with_larger_revision();
     add_snapshot_class(&scene);
     let running = scene.start(&[&RESIZE[..], &["--snapshot"]].concat());
@@ -353,5 +353,19 @@ fn resumed_snapshots_are_not_reported_as_the_whole_change() {
     for name in scene.names("volumesnapshots") {
         scene.patch(&format!("volumesnapshots/{name}"), json!({"status": {"readyToUse": true}}));
     }
+    assert!(scene.run(&["resume", "q", "--yes"]).expect_exit(0).contains("the PVCs and their template have 20Gi"));
+}
+
+#[test]
+fn resumed_snapshots_are_not_reported_as_the_whole_change() {
+    let scene = with_larger_revision();
+    add_snapshot_class(&scene);
+    let running = scene.start(&["scale-down", "q", "--by", "1", "--allow", "data-loss", "--yes", "--snapshot"]);
+    running.wait_for_text("is not ready");
+    running.interrupt().expect_exit(130);
+    for name in scene.names("volumesnapshots") {
+        scene.patch(&format!("volumesnapshots/{name}"), json!({"status": {"readyToUse": true}}));
+    }
     assert!(scene.run(&["resume", "q", "--yes"]).expect_exit(5).contains("has not started"));
 }
+

@@ -133,7 +133,6 @@ fn a_governing_service_with_an_address_is_a_route() {
     scene.patch("statefulsets/db", json!({"spec": {"template": {"metadata": labels}}}));
     scene.patch("pods/db-0", json!({"metadata": labels}));
     scene.patch("services/db", json!({"spec": {"selector": labels["labels"], "clusterIP": "10.96.0.9"}}));
-    add_write_service(&scene, "db-0");
     assert_no_promotion(&scene, &[], &format!("kubectl set selector service db {POD_NAME}=db-0 -n shop"));
 }
 

@@ -187,7 +187,7 @@ fn text_of_a_journal_cannot_control_the_terminal_or_start_a_line() {
     forge(&scene, &json!({"wait": {"description": text}}), |plan| {
         (plan["phases"][0]["onFailure"], plan["summary"], plan["notes"]) =
             (json!("stayPending"), json!(text), json!([text]));
-        plan["phases"][0]["steps"][0]["ensures"] = json!([{"annotated": {"key": text, "value": ""}}]);
+        plan["phases"][0]["steps"][0]["ensures"] = json!([{"set": {"annotation": {"key": text, "value": ""}}}]);
     });
     for args in [
         &["resume", "db", "--yes", "--run", ID][..],

@@ -8,7 +8,7 @@ use crate::restart::replaced;
 use crate::scene::Scene;
 use crate::scheduler::local_volume;
 
-const UNKNOWN_ROLE: [&str; 3] = ["--yes", "--allow", "unknown-role"];
+const CONFIRMED: [&str; 3] = ["--yes", "--allow", "unknown-role,downtime"];
 
 /// Two databases on node-1, whose volumes any node can use.
 fn two_databases() -> Scene {
@@ -21,14 +21,14 @@ fn two_databases() -> Scene {
 
 fn kill_at_first_cordon(scene: &Scene) {
     let is_cordoned = |cluster: &Cluster| cluster.find("nodes/node-1").unwrap()["spec"]["unschedulable"] == true;
-    scene.kill_when(&[&["migrate", "--off-node", "node-1"], &UNKNOWN_ROLE[..]].concat(), is_cordoned);
+    scene.kill_when(&[&["migrate", "--off-node", "node-1"], &CONFIRMED[..]].concat(), is_cordoned);
 }
 
 #[test]
 fn resume_moves_the_remaining_members_off_a_node() {
     let scene = two_databases();
     kill_at_first_cordon(&scene);
-    let output = scene.run(&[&["resume", "a", "--take-over"], &UNKNOWN_ROLE[..]].concat()).expect_exit(0);
+    let output = scene.run(&[&["resume", "a", "--take-over"], &CONFIRMED[..]].concat()).expect_exit(0);
     assert!(output.contains("node-1 has no StatefulSet pod"), "{output:?}");
     assert_eq!(replaced(&scene), ["a-0", "b-0"]);
 
@@ -36,7 +36,7 @@ fn resume_moves_the_remaining_members_off_a_node() {
     scene.patch("pods/b-0", json!({"spec": {"nodeName": "node-1"}}));
     for set in ["a", "b"] {
         assert!(
-            scene.run(&[&["resume", set], &UNKNOWN_ROLE[..]].concat()).expect_exit(0).contains("nothing left to do")
+            scene.run(&[&["resume", set], &CONFIRMED[..]].concat()).expect_exit(0).contains("nothing left to do")
         );
     }
 }
@@ -47,7 +47,7 @@ fn the_journal_of_another_machine_moves_no_member_of_another_database() {
     kill_at_first_cordon(&first);
     let (id, scene) = (first.names("configmaps").remove(0), first.copy());
     let resume = ["resume", "a", "--take-over", "--run", id.rsplit('.').next().unwrap()];
-    assert!(scene.run(&[&resume[..], &UNKNOWN_ROLE].concat()).expect_exit(4).contains("names other members of a node"));
+    assert!(scene.run(&[&resume[..], &CONFIRMED].concat()).expect_exit(4).contains("names other members of a node"));
     assert_eq!(replaced(&scene), ["a-0"]);
 }
 

@@ -3,18 +3,19 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::{Member, Migrations};
+use crate::analyze::facts::{NodeIndex, Reach};
 use crate::cluster::Scope;
 use crate::collect::{Keep, ReadRequest, read_cluster};
 use crate::commands::change::{Change, Next, Runs, unless_interrupted};
 use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::model::{Claim, Node, NodeName, Overrides, Pod, PodName, Resource, Workload};
+use crate::model::{Claim, NodeName, Overrides, Pod, PodName, Resource, Workload};
 use crate::phrase::{count, kubectl, list};
 use crate::plan::{Consent, Effect, Evacuation, Goal, Plan, Sequence};
 use crate::planner::Migrate;
 use crate::view::restart::{Action, Outline};
+use super::{Member, Migrations};
 
 /// How long a member that was in the plan may be refused: PDBs and replicas need a moment after the one before.
 const SETTLE_TIME: Duration = Duration::from_secs(60);
@@ -252,6 +253,7 @@ async fn members_on(change: &Change<'_>, node: &NodeName, scope: &Scope) -> Resu
         let owner = pod.meta.controller()?;
         Some((snapshot.workloads.iter().find(|set| set.meta.uid == owner.uid)?.clone(), pod.clone()))
     };
+    let nodes = NodeIndex::new(&snapshot.nodes);
     // After a drain or an interrupted migration, only its volume shows where a member is.
     let is_pinned = |pod: &Pod| {
         let own = |claim: &&Claim| {
@@ -259,10 +261,8 @@ async fn members_on(change: &Change<'_>, node: &NodeName, scope: &Scope) -> Resu
         };
         let mut names = snapshot.claims.iter().filter(own).filter_map(|claim| claim.volume.as_ref());
         names.any(|name| {
-            snapshot.volumes.iter().filter(|volume| volume.name() == *name).any(|volume| {
-                let usable = snapshot.nodes.iter().filter(|one| volume.node_terms.iter().any(|term| term.matches(one)));
-                usable.map(Node::name).eq([node.clone()])
-            })
+            let volume = snapshot.volumes.iter().find(|volume| volume.name() == *name);
+            volume.is_some_and(|volume| nodes.reach(volume) == Reach::Node(node.as_str()))
         })
     };
     let is_on_node = |pod: &&Pod| pod.node.as_ref().map_or_else(|| is_pinned(pod), |own| own == node);

@@ -5,24 +5,21 @@
 
 mod removal;
 
-pub(super) use removal::VoterRemoval;
+pub(crate) use removal::VoterRemoval;
 
+use crate::model::{Code, CopyState, Finding, Known, Member, Objection, Part, PartCopy, Pod, PodName, Role, Rule, Severity, Topology, Workload};
+use crate::phrase::{count, list};
 use super::RemovalRequest;
 use super::removal::{last_pod, other_cluster};
 use super::shortage::{check_quorum, check_remaining_voters};
-use crate::model::{
-    Code, CopyState, Finding, Known, Member, Objection, Part, PartCopy, Pod, PodName, Role, Rule, Severity, Topology,
-    Workload,
-};
-use crate::phrase::{count, list};
 
 /// Whether `part` of the voters are a majority.
-pub(super) fn is_majority(part: usize, voters: usize) -> bool {
+pub(crate) fn is_majority(part: usize, voters: usize) -> bool {
     part * 2 > voters
 }
 
 /// Finds the members without a leader among those that responded; `responders` has a flag for each.
-pub(super) fn leaderless_findings(
+pub(crate) fn leaderless_findings(
     workload: &Workload,
     member: &str,
     leader: &str,
@@ -30,35 +27,35 @@ pub(super) fn leaderless_findings(
 ) -> Vec<Finding> {
     let isolated = responders.iter().filter(|(_, has_leader)| !has_leader);
     if responders.iter().any(|(_, has_leader)| *has_leader) {
-        let state = format!("is running but not in the cluster: it has no {leader}");
-        return isolated.map(|(pod, _)| non_member_finding(&pod.name(), &state, "its data is unavailable")).collect();
+        let outside =
+            |pod: &Pod| non_member_finding(&pod.name(), "is running but not in the cluster", "its data is unavailable");
+        return isolated.map(|(pod, _)| outside(pod).evidence(format!("it has no {leader}"))).collect();
     }
-    let subject = workload.database_display();
+    let subject = workload.database_subject();
     let prefix = match responders.len() {
         0 => return Vec::new(),
         1 => format!("the only {member} of {subject} that responded has"),
         all => format!("the {all} {member}s of {subject} that responded have"),
     };
     vec![
-        Finding::new(Severity::Critical, Code::NoPrimary, &subject, format!("{prefix} no {leader}"))
+        Finding::sentence(Severity::Critical, Code::NoPrimary, &subject, format!("{prefix} no {leader}"))
             .why(format!("nothing can be written without a quorum of voting {member}s")),
     ]
 }
 
 /// A pod whose member takes no part in the cluster.
-pub(super) fn non_member_finding(pod: &PodName, state: &str, why: &str) -> Finding {
-    let subject = format!("pod/{pod}");
-    Finding::new(Severity::Warning, Code::PodWithoutMember, &subject, format!("{subject} {state}")).why(why)
+pub(crate) fn non_member_finding(pod: &PodName, state: &str, why: &str) -> Finding {
+    Finding::new(Severity::Warning, Code::PodWithoutMember, pod, state).why(why)
 }
 
 /// Returns an address without its port: `10.0.0.7:8201`, `[fd00::7]:8201`.
-pub(super) fn host(address: &str) -> &str {
+pub(crate) fn host(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']'])
 }
 
 /// The state that a member reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RaftRole {
+pub(crate) enum RaftRole {
     /// It is the leader.
     Leader,
     /// It follows a leader.
@@ -70,42 +67,42 @@ pub(super) enum RaftRole {
 }
 
 /// The engine's terms for the roles.
-pub(super) struct RoleNames {
-    pub(super) leader: &'static str,
+pub(crate) struct RoleNames {
+    pub(crate) leader: &'static str,
     /// A follower with a vote.
-    pub(super) follower: &'static str,
+    pub(crate) follower: &'static str,
     /// A follower without a vote.
-    pub(super) learner: &'static str,
+    pub(crate) learner: &'static str,
     /// The consequence if the cluster does not list a member, and how it rejoins.
-    pub(super) unlisted_hint: &'static str,
+    pub(crate) unlisted_hint: &'static str,
 }
 
 /// A pod and the state of its member.
-pub(super) struct MemberReport<'a> {
-    pub(super) pod: &'a Pod,
+pub(crate) struct MemberReport<'a> {
+    pub(crate) pod: &'a Pod,
     /// The member's ID, if it reports it.
-    pub(super) id: Option<String>,
+    pub(crate) id: Option<String>,
     /// Its state, or the reason why it is unknown.
-    pub(super) role: Result<RaftRole, String>,
+    pub(crate) role: Result<RaftRole, String>,
 }
 
 /// An entry of the cluster's member list.
 #[derive(Clone)]
-pub(super) struct VotingMember {
+pub(crate) struct VotingMember {
     /// The member's ID.
-    pub(super) id: String,
+    pub(crate) id: String,
     /// The member's name.
-    pub(super) name: String,
+    pub(crate) name: String,
     /// Whether it has a vote.
-    pub(super) is_voter: bool,
+    pub(crate) is_voter: bool,
     /// Whether it is up according to the list. The state that the member itself reports takes precedence.
-    pub(super) reachable: Known<bool>,
+    pub(crate) reachable: Known<bool>,
     /// Its host names and addresses.
-    pub(super) hosts: Vec<String>,
+    pub(crate) hosts: Vec<String>,
 }
 
 /// The result of looking up a pod's member in the member list.
-pub(super) enum Membership<'s> {
+pub(crate) enum Membership<'s> {
     /// It is this entry.
     Listed(&'s VotingMember),
     /// It was removed: no entry is this member, and it has no leader of its own.
@@ -118,23 +115,23 @@ pub(super) enum Membership<'s> {
 const UNMATCHED: &str = "no entry of the member list has its name or address";
 
 /// The member list and the state of the members.
-pub(super) struct VotingGroup<'a> {
+pub(crate) struct VotingGroup<'a> {
     /// The pods of the StatefulSet.
-    pub(super) reports: Vec<MemberReport<'a>>,
+    pub(crate) reports: Vec<MemberReport<'a>>,
     /// The member list.
-    pub(super) members: Known<Vec<VotingMember>>,
+    pub(crate) members: Known<Vec<VotingMember>>,
     /// The engine's terms for the roles.
-    pub(super) role_names: &'static RoleNames,
+    pub(crate) role_names: &'static RoleNames,
 }
 
 impl<'a> VotingGroup<'a> {
     /// Whether the member of a pod is the leader.
-    pub(super) fn is_leader(&self, pod: &str) -> bool {
+    pub(crate) fn is_leader(&self, pod: &str) -> bool {
         self.reports.iter().any(|report| report.role == Ok(RaftRole::Leader) && report.pod.meta.name == pod)
     }
 
     /// Finds the pod of a list entry: by the ID that its member reports, else by its address.
-    pub(super) fn report_of(&self, member: &VotingMember) -> Option<&MemberReport<'a>> {
+    pub(crate) fn report_of(&self, member: &VotingMember) -> Option<&MemberReport<'a>> {
         let is_host =
             |one: &&MemberReport<'_>| one.id.is_none() && member.hosts.iter().any(|host| one.pod.is_host(host));
         let own = self.reports.iter().find(|one| one.id.as_ref() == Some(&member.id));
@@ -142,7 +139,7 @@ impl<'a> VotingGroup<'a> {
     }
 
     /// Finds the list entry of a pod; `None` also if the list is unknown.
-    pub(super) fn member_of(&self, pod: &Pod) -> Option<&VotingMember> {
+    pub(crate) fn member_of(&self, pod: &Pod) -> Option<&VotingMember> {
         self.listed().iter().find(|member| self.belongs_to(member, pod))
     }
 
@@ -156,7 +153,7 @@ impl<'a> VotingGroup<'a> {
 
     /// Finds the member of a pod in the list. If it does not report its ID, it is known to be missing only if all entries belong to other
     /// pods.
-    pub(super) fn membership(&self, report: &MemberReport<'_>) -> Known<Membership<'_>> {
+    pub(crate) fn membership(&self, report: &MemberReport<'_>) -> Known<Membership<'_>> {
         let members = match &self.members {
             Known::Value(members) => members,
             Known::Unknown(why) => return Known::unknown(why),
@@ -193,7 +190,7 @@ impl<'a> VotingGroup<'a> {
     }
 
     /// Returns the report of a pod.
-    pub(super) fn report(&self, pod: &PodName) -> Option<&MemberReport<'a>> {
+    pub(crate) fn report(&self, pod: &PodName) -> Option<&MemberReport<'a>> {
         self.reports.iter().find(|report| report.pod.meta.name == pod.0)
     }
 
@@ -231,14 +228,10 @@ impl<'a> VotingGroup<'a> {
         let running = self.reports.iter().filter(|report| runs(report.pod)).count();
         let total = self.reports.len().max(workload.replicas as usize);
         (running > 0 && !is_majority(running, total)).then(|| {
-            let subject = workload.database_display();
-            Finding::new(
-                Severity::Critical,
-                Code::NoPrimary,
-                &subject,
-                format!("{subject} has no quorum: only {running} of {total} members run"),
-            )
-            .why("nothing can be written; the running members may have the last copy of the data")
+            let subject = workload.database_subject();
+            Finding::new(Severity::Critical, Code::NoPrimary, &subject, "has no quorum")
+                .evidence(format!("only {running} of {total} members run"))
+                .why("nothing can be written; the running members may have the last copy of the data")
         })
     }
 
@@ -251,9 +244,10 @@ impl<'a> VotingGroup<'a> {
         let mut hosts = self.listed().iter().flat_map(|member| &member.hosts).filter(|host| host.contains(['.', ':']));
         let first = hosts.next().filter(|first| is_outdated(first) && hosts.all(is_outdated))?;
         self.reports.iter().all(|report| report.role == Ok(RaftRole::NoLeader)).then(|| {
-            let subject = workload.database_display();
-            let message = format!("{subject} lists its members with IP addresses that no pod has: {first}");
-            Finding::new(Severity::Critical, Code::AddressesChanged, &subject, message)
+            let subject = workload.database_subject();
+            let predicate = "lists its members with IP addresses that no pod has";
+            Finding::new(Severity::Critical, Code::AddressesChanged, &subject, predicate)
+                .evidence(first)
                 .why("the members cannot reach each other")
                 .option(
                     "take a snapshot of the volumes, then recover the member list with the DNS names of the pods",
@@ -275,25 +269,25 @@ impl<'a> VotingGroup<'a> {
         let responding = self.reports.iter().filter(|report| report.role.is_ok());
         let judge = |report: &MemberReport<'_>| match self.membership(report) {
             Known::Unknown(_) if report.role == Ok(RaftRole::NoLeader) => {
-                Some(Rule::Quorum.transient("it has no leader".to_owned()))
+                Some(Rule::Quorum.transient("it has no leader"))
             }
             Known::Unknown(why) => Some(Rule::Quorum.unknown(format!("its vote is unknown ({why})"))),
             Known::Value(Membership::Listed(_)) => self.several_leaders().map(|why| Rule::Clusters.transient(why)),
             Known::Value(Membership::Removed) => None,
             Known::Value(Membership::OtherCluster) => {
-                Some(Rule::Clusters.transient("it is not in the cluster of the other members".to_owned()))
+                Some(Rule::Clusters.transient("it is not in the cluster of the other members"))
             }
         };
         responding.filter_map(|report| Some(judge(report)?.about(report.pod.name()))).collect()
     }
 
     /// The number of voters that remain after a removal, including those of other StatefulSets.
-    pub(super) fn count_remaining_voters(&self, request: &RemovalRequest<'_>) -> usize {
+    pub(crate) fn count_remaining_voters(&self, request: &RemovalRequest<'_>) -> usize {
         self.voters().without(|pod| request.removes(pod)).copies.len()
     }
 
     /// The reasons not to remove a member: the remaining voters need a quorum among themselves.
-    pub(super) fn removal_objections(&self, request: &RemovalRequest<'_>) -> Vec<Objection> {
+    pub(crate) fn removal_objections(&self, request: &RemovalRequest<'_>) -> Vec<Objection> {
         let own =
             self.report(&request.name).map_or_else(|| Known::unknown("pod not found"), |own| self.membership(own));
         if let (Known::Value(Membership::Listed(_)), Some(measured)) = (&own, self.several_leaders()) {
@@ -316,9 +310,9 @@ impl<'a> VotingGroup<'a> {
     }
 
     /// The reasons not to remove a member whose pod is deleted first: until it is removed, it counts as a voter that is down.
-    pub(super) fn removal_objections_after_stop(&self, request: &RemovalRequest<'_>) -> Vec<Objection> {
+    pub(crate) fn removal_objections_after_stop(&self, request: &RemovalRequest<'_>) -> Vec<Objection> {
         let (voters, mut objections) = (self.voters(), self.removal_objections(request));
-        if voters.is_on(&request.name) && objections.iter().all(|one| one.can_be_overridden()) {
+        if voters.is_on(&request.name) && objections.iter().all(Objection::can_be_overridden) {
             let rule = "the other voters need a quorum to remove a member whose pod is deleted";
             objections.extend(check_quorum(&voters, |pod| *pod == request.name, rule));
         }
@@ -326,7 +320,7 @@ impl<'a> VotingGroup<'a> {
     }
 
     /// Builds the topology, as far as it is the same for all engines.
-    pub(super) fn topology(&self, workload: &Workload, version: Known<String>) -> Topology {
+    pub(crate) fn topology(&self, workload: &Workload, version: Known<String>) -> Topology {
         let responders: Vec<_> = self
             .reports
             .iter()
@@ -336,15 +330,11 @@ impl<'a> VotingGroup<'a> {
             members.into_iter().filter(|member| self.report_of(member).is_none()).map(|member| member.name).collect()
         };
         let unlisted = self.reports.iter().filter(|one| one.role != Ok(RaftRole::NoLeader) && self.is_unlisted(one));
-        let split = |leaders| {
-            let subject = workload.database_display();
-            Finding::new(
-                Severity::Critical,
-                Code::TwoPrimaries,
-                &subject,
-                format!("{subject} is split into several clusters: {leaders}"),
-            )
-            .why("each accepts writes that the others do not have")
+        let split = |leaders: String| {
+            let subject = workload.database_subject();
+            Finding::new(Severity::Critical, Code::TwoPrimaries, &subject, "is split into several clusters")
+                .evidence(leaders)
+                .why("each accepts writes that the others do not have")
         };
         let member = |report| Member {
             is_removed: self.membership(report).map(|membership| matches!(membership, Membership::Removed)),
@@ -355,6 +345,13 @@ impl<'a> VotingGroup<'a> {
             members: self.reports.iter().map(member).collect(),
             cluster: self.summary(),
             members_without_pod: self.members.clone().map(without_pod),
+            member_ids: self
+                .members
+                .value()
+                .into_iter()
+                .flatten()
+                .map(|one| (one.name.clone(), one.id.clone()))
+                .collect(),
             parts: vec![self.voters()],
             objections: self.objections(),
             findings: leaderless_findings(workload, "member", "leader", &responders)

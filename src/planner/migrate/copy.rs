@@ -5,6 +5,7 @@ use super::{
     MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, downtime_phase, evict,
     eviction_phase, reattach_notes, restart_notes, stays_cordoned_note,
 };
+use crate::engine::FollowEmpty;
 use crate::model::{Node, NodeName, Objection, Rule};
 use crate::phrase::{bytes, kubectl, quantity};
 use crate::plan::{
@@ -90,7 +91,8 @@ pub(super) fn build_relocation(
     });
     let empty = request.strategy == Strategy::Rebuild;
     // Replicas of other engines refuse to follow a primary that has started empty.
-    let resyncs = empty || situation.engine.name == "redis" && situation.topology.has_manual_roles();
+    let resyncs =
+        empty || situation.engine.copies.follow_empty == FollowEmpty::Primary && situation.topology.has_manual_roles();
     let sources = source_claims(situation, &member.row.pod).filter(|_| resyncs);
     Relocation {
         member: member.row.pod.clone(),
@@ -294,7 +296,7 @@ fn retained_notes(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Str
 fn notes(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Relocation) -> Vec<String> {
     let target = &relocation.target.node.name;
     let neighbours = situation
-        .report
+        .database
         .rows
         .iter()
         .filter(|row| !member.stays && row.node.as_ref().is_some_and(|node| node.0 == *target));

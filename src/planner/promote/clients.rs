@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::analyze::route::{Members, Route, address_list, gives_names, is_in_selector};
 use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, selects_labels};
+use crate::analyze::facts::route::{Members, Route, address_list, gives_names, is_in_selector};
 use crate::engine::MemberServer;
 use crate::model::{AddressList, Known, Meta, Objection, Pod, PodName, Resource, Rule, Service, Snapshot, Verdict};
 use crate::phrase::kubectl;
@@ -142,7 +142,7 @@ fn selectorless_note(snapshot: &Snapshot, service: &Service, from: Option<&Pod>)
 
 /// Finds how clients reach a member as the primary.
 pub(in crate::planner) fn route_to<'a>(situation: &Situation<'a>, primary: &Pod) -> Known<Route<'a>> {
-    let others = situation.report.rows.iter().filter(|row| row.wanted && row.pod != primary.name());
+    let others = situation.database.rows.iter().filter(|row| row.wanted && row.pod != primary.name());
     let others: Vec<Pod> = others.map(|row| pod_or_template(situation, &row.pod)).collect();
     let sets: Vec<_> = situation.statefulsets().collect();
     Route::of(
@@ -183,7 +183,7 @@ fn select_by_name_hint(service: &Service, pod: &str) -> String {
 
 fn new_service_hint(situation: &Situation<'_>, primary: &Pod) -> String {
     let (name, namespace) = (format!("{}-rw", situation.workload.database_name()), situation.namespace());
-    let pods = situation.report.rows.iter().filter_map(|row| situation.pod(&row.pod));
+    let pods = situation.database.rows.iter().filter_map(|row| situation.pod(&row.pod));
     let declared = pods.filter_map(|pod| Some((pod, situation.container(pod)?))).find_map(|(pod, server)| {
         pod.containers.iter().find(|container| container.name == server)?.ports.first().copied()
     });
@@ -218,7 +218,7 @@ pub(in crate::planner) fn repair_routing(
     if situation.snapshot.gap(Resource::Services).is_some() {
         return plan_routing(situation, None, primary);
     }
-    let others = situation.report.rows.iter().filter(|row| row.pod != primary.name());
+    let others = situation.database.rows.iter().filter(|row| row.pod != primary.name());
     for from in others.filter_map(|row| situation.pod(&row.pod)) {
         let is_misrouted = |service: &&Service| {
             service.meta.namespace == from.meta.namespace
@@ -391,7 +391,7 @@ pub(in crate::planner) fn service_selects(
 
 /// A note on the client sessions that end.
 pub(in crate::planner) fn sessions_note(situation: &Situation<'_>, from: &PodName) -> Option<String> {
-    let row = situation.report.rows.iter().find(|row| row.pod == *from)?;
+    let row = situation.database.rows.iter().find(|row| row.pod == *from)?;
     let sessions = row.sessions.value().filter(|sessions| sessions.total() > 0)?;
     let idle = match sessions.idle_in_transaction {
         0 => String::new(),

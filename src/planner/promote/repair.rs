@@ -56,7 +56,7 @@ pub fn repair(
         objections.extend(super::role_reset::check_fixed_roles(situation));
         objections.extend(super::role_reset::check_persistent(situation, to));
         objections
-            .extend(super::role_reset::check_roles_last(situation, situation.report.rows.iter().map(|row| &row.pod)));
+            .extend(super::role_reset::check_roles_last(situation, situation.database.rows.iter().map(|row| &row.pod)));
     }
     if let Some((run, fenced)) = abandoned.zip(fenced.as_ref()) {
         objections.extend(check_promoted(situation, run, fenced));
@@ -112,7 +112,7 @@ fn guard(mut step: Step, primary: &PodName) -> Step {
 }
 
 fn other_members<'s>(situation: &'s Situation<'_>, primary: &PodName) -> impl Iterator<Item = &'s PodName> {
-    situation.report.rows.iter().filter(move |row| row.wanted && row.pod != *primary).map(|row| &row.pod)
+    situation.database.rows.iter().filter(move |row| row.wanted && row.pod != *primary).map(|row| &row.pod)
 }
 
 /// The members that cannot respond before `fenced` has rejoined: all fenced ones, and those whose pods are not created (`OrderedReady`) or not
@@ -122,7 +122,7 @@ fn blocked_members(situation: &Situation<'_>, fenced: Option<&FailedPrimary>) ->
         return Vec::new();
     }
     let fenced: Vec<PodName> = failover::fenced_members(situation).map(|member| member.pod).collect();
-    let members = situation.report.rows.iter().map(|row| &row.pod);
+    let members = situation.database.rows.iter().map(|row| &row.pod);
     members.filter(|pod| fenced.contains(pod) || situation.node_of(pod).is_none()).cloned().collect()
 }
 
@@ -224,9 +224,14 @@ fn common_steps(
         let Effect::Command { pod, container, operation, description: _ } = reversal.effect else { return None };
         let description = format!("revert a preparation of the abandoned run on {}: {operation}", pod.name);
         let undo = Undo::NotNeeded { why: "it was only needed for the abandoned run".to_owned() };
-        crate::engine::is_cleanup(&operation).then(|| Step {
+        crate::engines::is_cleanup(&operation).then(|| Step {
             effect: Effect::Command { pod, container, description, operation },
-            requires: situation.engine.promoter.iter().flat_map(|promoter| (promoter.stays_primary)(primary)).collect(),
+            requires: situation
+                .engine
+                .promoter
+                .iter()
+                .flat_map(|promoter| (promoter.manager.stays_primary)(primary))
+                .collect(),
             ensures: Vec::new(),
             undo,
             ..confirm.clone()

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::Restart;
-use crate::analyze::report::{PodState, Row};
+use crate::analyze::facts::{PodState, Row};
 use crate::analyze::start_failure;
 use crate::engine::Maintenance;
 use crate::model::{CopyState, Known, Needs, PodManagement, PodName, Resource, Role, Verdict};
@@ -26,12 +26,12 @@ const SAFE_TIMEOUT: Timeout = Timeout::seconds(300);
 fn drain(situation: &Situation<'_>, row: &Row) -> Option<Step> {
     row.role.value().filter(|role| **role != Role::Detached && row.state == PodState::Ready)?;
     let server = member_server(situation, &row.pod).ok()?;
-    situation.with_answers(|answers| (situation.engine.drain)(answers, &server))
+    situation.with_answers(|answers| (situation.engine.restart.drain)(answers, &server))
 }
 
 /// Whether a primary makes the other members elect a new one before its restart.
 pub(super) fn steps_down(situation: &Situation<'_>, row: &Row) -> bool {
-    let has_replica = situation.report.rows.iter().any(|other| other.role == Known::Value(Role::Replica));
+    let has_replica = situation.database.rows.iter().any(|other| other.role == Known::Value(Role::Replica));
     row.role == Known::Value(Role::Primary) && has_replica && drain(situation, row).is_some()
 }
 
@@ -40,7 +40,9 @@ pub(super) fn maintenance(situation: &Situation<'_>, row: &Row) -> Maintenance {
     if row.state != PodState::Ready {
         return Maintenance::default();
     }
-    situation.with_answers(|answers| (situation.engine.maintenance)(answers, &situation.maintenance_request(&row.pod)))
+    situation.with_answers(|answers| {
+        (situation.engine.restart.maintenance)(answers, &situation.maintenance_request(&row.pod))
+    })
 }
 
 /// Plans the restart of a member; `None` if it has no pod.
@@ -50,7 +52,7 @@ pub(super) fn plan(
     (member, as_primary): (&PodName, bool),
     (id, now): (RunId, Timestamp),
 ) -> Option<Plan> {
-    let row = situation.report.rows.iter().find(|row| row.pod == *member)?;
+    let row = situation.database.rows.iter().find(|row| row.pod == *member)?;
     let pod = ObjectRef::of(&situation.pod(member)?.meta);
     let Maintenance { objections: _, before: mut steps, rejoined_when, mut after } = maintenance(situation, row);
     for step in &mut steps {
@@ -151,7 +153,7 @@ pub(super) fn is_replaced(situation: &Situation<'_>, plan: &Plan, old: &ObjectRe
     if let Some(gap) = [Resource::Pods, Resource::Claims].into_iter().find_map(|kind| situation.snapshot.gap(kind)) {
         return Verdict::unknown(gap.to_string());
     }
-    let row = situation.report.rows.iter().find(|row| row.wanted && row.pod.0 == *name);
+    let row = situation.database.rows.iter().find(|row| row.wanted && row.pod.0 == *name);
     let Some(row) = row else { return Verdict::broken(format!("{name} was removed by a scale-down")) };
     let Some(pod) = situation.pod(&row.pod) else { return Verdict::not_yet(format!("{name} is not created yet")) };
     if pod.meta.uid == old.uid {

@@ -14,7 +14,7 @@ use super::objections::check_not_deleting;
 use super::promote::why_primary_stays;
 use super::stop::{Disruption, may_stop};
 use super::{Promote, Refusal, Situation, candidates, resize};
-use crate::analyze::report::{PodState, Row};
+use crate::analyze::facts::{PodState, Row};
 use crate::model::{
     Accepted, Known, Objection, ObjectionKind, Overrides, PodManagement, PodName, Resource, Role, Rule, SyncState,
     Verdict,
@@ -121,7 +121,7 @@ impl Restart {
 
     /// The members that are still to be restarted: those that do not work, then the others from the highest ordinal, leaders last.
     fn pending<'s>(&self, situation: &'s Situation<'_>) -> Vec<&'s Row> {
-        let rows = situation.report.rows.iter().filter(|row| row.wanted && self.is_pending(situation, &row.pod));
+        let rows = situation.database.rows.iter().filter(|row| row.wanted && self.is_pending(situation, &row.pod));
         let (mut ready, mut unready): (Vec<&Row>, Vec<&Row>) = rows.partition(|row| safety::works(situation, row));
         // A member that runs may still vote. With OrderedReady there is no choice: a pod is recreated only while all lower ones are ready.
         unready.sort_by_key(|row| {
@@ -152,7 +152,7 @@ pub fn select_pods(
     let revert = revert.map(|(revert, to)| {
         let from = revisions.insert(revert.set.clone(), to.clone()).filter(|from| *from != to);
         let is_in_use = |name: &String| {
-            from.as_ref() == Some(name) || situation.report.rows.iter().any(|row| row.revision.as_ref() == Some(name))
+            from.as_ref() == Some(name) || situation.database.rows.iter().any(|row| row.revision.as_ref() == Some(name))
         };
         let passed = revert.passed.iter().filter(|name| !is_in_use(name)).cloned().collect();
         Revert { passed, from, ..revert }
@@ -161,7 +161,7 @@ pub fn select_pods(
         let is_outdated = row.revision.as_ref() != revisions.get(&situation.set_of(row.pod.as_str()).name());
         row.wanted && member.is_none_or(|member| *member == row.pod) && (is_outdated || !kind.is_rollout())
     };
-    let pods = situation.report.rows.iter().filter(is_selected).filter_map(|row| situation.pod(&row.pod));
+    let pods = situation.database.rows.iter().filter(is_selected).filter_map(|row| situation.pod(&row.pod));
     let pods = pods.map(|pod| ObjectRef::of(&pod.meta)).collect();
     let rolling = RollingRestart {
         kind,
@@ -235,7 +235,7 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
             }
             Some(Ok(to)) => {
                 // The old primary takes the place of its successor, and is then as safe to stop as that one is now.
-                let successor = situation.report.rows.iter().filter(|row| Some(&row.pod) == to.as_ref());
+                let successor = situation.database.rows.iter().filter(|row| Some(&row.pod) == to.as_ref());
                 foreseen.extend(successor.flat_map(|row| may_stop(situation, row, Disruption::Restart, false)));
                 actions.push(Action::Switchover { from: row.pod.clone(), to });
                 true
@@ -253,6 +253,7 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
             || one.rule == Rule::Pdb && has_switchover && actions.len() == 1
         };
         objections.extend(found.into_iter().filter(is_certain));
+if !is_healthy && !is_next { foreseen.extend(after_repairs()); }
         let as_primary = is_primary(situation, row) && !has_switchover && !steps_down;
         actions.push(Action::Restart { pod: row.pod.clone(), as_primary });
     }
@@ -262,6 +263,11 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
     objections.extend(foreseen.into_iter().filter(|one| restart.overrides.allows(one.rule)));
     Ok(Schedule { accepted: restart.overrides.accept(objections)?, actions })
 }
+
+/// What may speak against stopping a member once the others are repaired. It cannot be measured before, but an override must be shown.
+fn after_repairs() -> [Objection; 4] {
+let outage = "after the repairs, the others may be unable to work while a member restarts";
+[(Rule::LastCopy, outage), (Rule::Quorum, outage), (Rule::InSync, outage), (Rule::LastReplica, "after the repairs, the only replica may restart")].map(|(rule, measured)| rule.unknown(measured)) }
 
 /// Plans an action of [`outline`]; `None` for a switchover and a recreation, which need more than a snapshot.
 pub fn plan_action(
@@ -334,7 +340,7 @@ fn is_primary(situation: &Situation<'_>, row: &Row) -> bool {
 
 /// The members that could replace a primary.
 fn replicas_of<'s>(situation: &'s Situation<'_>, primary: &'s Row) -> impl Iterator<Item = &'s Row> {
-    let others = situation.report.rows.iter().filter(|row| row.wanted && row.pod != primary.pod);
+    let others = situation.database.rows.iter().filter(|row| row.wanted && row.pod != primary.pod);
     others.filter(|row| {
         primary.role == Known::Value(Role::Primary)
             || row.role == Known::Value(Role::Replica)

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::objections::{self, check_data_kept, check_retention_policy, scale_down_objections};
-use crate::analyze::report::{PodState, Row, RowClaim};
+use crate::analyze::facts::{PodState, Row, RowClaim};
 use crate::engine::{Removal, RemovalRequest};
 use crate::model::{Known, NodeName, Objection, Overrides, PodName, Role, Rule, Snapshot, Verdict};
 use crate::phrase::{bytes, count, kubectl};
@@ -75,7 +75,7 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
         };
         format!("add a member again with `{command}`, not with kubectl scale{flags}")
     }));
-    notes.extend(crate::engine::addition_note(situation.engine).filter(|_| request.to == 2).map(str::to_owned));
+    notes.extend(situation.engine.addition.note.filter(|_| request.to == 2).map(str::to_owned));
     notes.extend(gitops::revert_notes(situation, request.to));
     let goal = Goal::ScaleDown { from: set.replicas, to: request.to };
     Ok(Plan { notes, ..situation.plan(id, now, goal, accepted) }

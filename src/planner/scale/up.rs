@@ -4,9 +4,9 @@ use jiff::Timestamp;
 
 use super::down::{claim_deletion_note, delete_claim_step, remaining_claims_kept};
 use super::objections::scale_down_objections;
-use crate::analyze::report::{OrphanedClaim, Rollout};
+use crate::analyze::facts::{OrphanedClaim, Rollout};
 use crate::analyze::{is_primary_label, is_replica_label};
-use crate::engine::{self, Addition, AdditionRequest, OldVolume};
+use crate::engine::{Addition, AdditionRequest, OldVolume};
 use crate::model::{
     Code, Known, Member, Objection, ObjectionKind, Overrides, PodName, Role, Rule, Severity, Verdict, fence_taint,
 };
@@ -52,7 +52,7 @@ pub fn scale_up(situation: &Situation<'_>, request: &ScaleUp, id: RunId, now: Ti
     {
         let ordinal = set.first_ordinal.saturating_add(from);
         let pod = set.pod_name(ordinal);
-        let orphaned: Vec<_> = situation.report.orphaned_claims.iter().filter(|one| one.ordinal == ordinal).collect();
+        let orphaned: Vec<_> = situation.database.orphaned_claims.iter().filter(|one| one.ordinal == ordinal).collect();
         let member = AdditionRequest {
             workload: set,
             name: pod.clone(),
@@ -61,7 +61,7 @@ pub fn scale_up(situation: &Situation<'_>, request: &ScaleUp, id: RunId, now: Ti
             servers: &servers,
             launch_settings: &request.launch_settings,
         };
-        let addition = situation.with_answers(|answers| engine::addition(situation.engine, answers, &member));
+        let addition = situation.with_answers(|answers| situation.engine.addition(answers, &member));
         let mut found = addition.objections.clone();
         found.extend(check_template_role(situation));
         found.extend(check_orphaned(situation, &member, &orphaned, &addition.old_volume));
@@ -134,7 +134,7 @@ fn add_phases(
 
 /// The reasons against any new member: the current ones must be a healthy cluster, as after a scale-down.
 fn check_cluster(situation: &Situation<'_>) -> Vec<Objection> {
-    let (set, head) = (situation.workload, &situation.report.head);
+    let (set, head) = (situation.workload, &situation.database.head);
     if set.replicas == 0 {
         let rule = "a member is added to a running cluster";
         let objection = Rule::NotReady.permanent("the StatefulSet has no members").limit(rule);
@@ -153,11 +153,9 @@ fn check_cluster(situation: &Situation<'_>) -> Vec<Objection> {
     });
     let split = situation.topology.findings.iter().find(|one| one.code == Code::SeparateCluster);
     found.extend(
-        split.map(|finding| {
-            Rule::Clusters.transient(finding.message.clone()).limit("all members must be in one cluster")
-        }),
+        split.map(|finding| Rule::Clusters.transient(finding.message()).limit("all members must be in one cluster")),
     );
-    let detached = situation.report.rows.iter().filter(|row| row.role == Known::Value(Role::Detached));
+    let detached = situation.database.rows.iter().filter(|row| row.role == Known::Value(Role::Detached));
     found.extend(detached.map(|row| {
         let measured = format!("{} takes no part in the cluster", row.pod);
         Rule::NotReady.transient(measured).limit("all current members must be in the cluster")
@@ -175,7 +173,7 @@ fn check_template_role(situation: &Situation<'_>) -> Option<Objection> {
     let is_for_primary = has_label(is_primary_label) || (is_one_of_several && !is_for_replicas);
     let risk = (is_for_primary && situation.topology.has_manual_roles())
         .then_some("may start a second primary")
-        .or_else(|| engine::join_risk(situation.engine).filter(|_| !is_for_replicas))?;
+        .or_else(|| situation.engine.addition.risk.filter(|_| !is_for_replicas))?;
     let measured = format!("the template of {} {risk}", set.display());
     let hint = if is_one_of_several && situation.topology.has_manual_roles() {
         "scale up the StatefulSet of the replicas"
@@ -234,11 +232,11 @@ fn check_orphaned(
 
 /// Refuses to delete orphaned PVCs that may have the only copy of some data: `kubectl scale` may have removed their pod.
 fn check_deletion(situation: &Situation<'_>, pod: &PodName) -> Option<Objection> {
-    let critical = situation.report.findings.iter().find(|one| one.severity == Severity::Critical);
+    let critical = situation.database.findings.iter().find(|one| one.severity == Severity::Critical);
     let why = match (critical, &situation.topology.members_without_pod) {
-        (Some(finding), _) => finding.message.clone(),
+        (Some(finding), _) => finding.message(),
         _ if situation.topology.primaries().count() == 1
-            && engine::has_full_copies(situation.engine)
+            && situation.engine.copies.are_full
             && !situation.is_sharded() =>
         {
             match clients::no_writes_routed(situation, pod) {
@@ -283,18 +281,18 @@ pub(in crate::planner) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -
     }
     if let Some(finding) = topology.finding_about(pod, Code::ReplicaIncomplete) {
         let is_certain = finding.severity == Severity::Critical;
-        return if is_certain { Verdict::broken(&finding.message) } else { Verdict::not_yet(&finding.message) };
+        return if is_certain { Verdict::broken(finding.message()) } else { Verdict::not_yet(finding.message()) };
     }
     let is_joining = |code| {
         matches!(code, Code::MembersChanging | Code::PodWithoutMember | Code::SeparateCluster | Code::TwoPrimaries)
     };
     if let Some(finding) = topology.findings.iter().find(|finding| {
-        is_joining(finding.code) || finding.code == Code::ReplicationBroken && finding.subject == format!("pod/{pod}")
+        is_joining(finding.code) || finding.code == Code::ReplicationBroken && finding.subject.is_pod(pod)
     }) {
-        return Verdict::not_yet(finding.message.clone());
+        return Verdict::not_yet(finding.message());
     }
     match &member.role {
-        Known::Unknown(_) if situation.engine.name == "generic" => Verdict::Holds,
+        Known::Unknown(_) if situation.engine.is_generic() => Verdict::Holds,
         Known::Unknown(why) => Verdict::unknown(format!("the role of {pod} is unknown ({why})")),
         Known::Value(Role::Detached) => Verdict::not_yet(format!("{pod} is not in the cluster yet")),
         Known::Value(Role::Primary | Role::StandbyLeader) => Verdict::not_yet(format!("{pod} runs as a primary")),

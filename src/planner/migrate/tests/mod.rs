@@ -8,7 +8,6 @@ mod rebuild;
 
 use super::{Migrate, finish, migrate};
 use crate::analyze::tests::build::{Change, GIB, TestCluster, mk_node, mk_pdb, mk_pod, mk_volume};
-use crate::engine;
 use crate::model::{
     Allow, EphemeralKind, EphemeralVolume, NodeName, Overrides, OwnerReference, PodName, RETAINED_LABEL, Resource,
     StorageClass, Taint, Toleration, UpdateStrategy, Verdict,
@@ -35,10 +34,11 @@ fn situation(cluster: &TestCluster) -> Situation<'_> {
     Situation {
         snapshot: &cluster.snapshot,
         workload: &cluster.snapshot.workloads[0],
-        sets: vec![(&cluster.snapshot.workloads[0], cluster.report().head)],
-        report: cluster.report(),
+        sets: vec![(&cluster.snapshot.workloads[0], cluster.facts().head)],
+        database: cluster.facts(),
+        nodes: crate::analyze::facts::NodeIndex::new(&cluster.snapshot.nodes),
         topology: cluster.topology.clone(),
-        engine: engine::by_name("postgres").expect("PostgreSQL"),
+        engine: crate::engines::by_name("postgres").expect("PostgreSQL"),
         container: None,
         max_lag_bytes: 16 << 20,
     }
@@ -135,7 +135,7 @@ fn each_reason_to_refuse_has_its_code() {
             stale.claim.as_mut().unwrap().uid = "".into();
             cluster.snapshot.volumes.push(stale);
         }),
-        ("tolerations", |cluster| {
+        ("fence", |cluster| {
             let every = Toleration { operator: "Exists".to_owned(), ..Toleration::default() };
             cluster.set().template.scheduling.tolerations = vec![every];
         }),
@@ -143,8 +143,8 @@ fn each_reason_to_refuse_has_its_code() {
         ("rollout", |cluster| {
             cluster.set().update = UpdateStrategy::RollingUpdate { partition: 1, max_unavailable: None };
         }),
-        ("volume", |cluster| {
-            let volume = EphemeralVolume { name: "cache".to_owned(), kind: EphemeralKind::HostPath };
+        ("ephemeral", |cluster| {
+let volume = EphemeralVolume { name: "cache".to_owned(), kind: EphemeralKind::HostPath };
             cluster.set().template.ephemeral_volumes = vec![volume];
         }),
         ("pdb", |cluster| cluster.snapshot.pdbs.push(mk_pdb("second", 1))),

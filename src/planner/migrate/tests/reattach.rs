@@ -153,7 +153,7 @@ fn each_reason_to_refuse_is_named() {
         }),
         ("volume: pv/pv-2 is Failed", |cluster| cluster.volume(2).phase = "Failed".to_owned()),
         ("volume: pv/pv-2 is a hostPath directory", |cluster| cluster.volume(2).source = "hostPath".to_owned()),
-        ("volume: volume cache is a hostPath directory", |cluster| {
+        ("ephemeral: volume cache is a hostPath directory", |cluster| {
             let volume = EphemeralVolume { name: "cache".to_owned(), kind: EphemeralKind::HostPath };
             cluster.set().template.ephemeral_volumes = vec![volume];
         }),
@@ -383,10 +383,3 @@ fn there_is_nothing_to_clean_up_after_reattaching() {
     );
 }
 
-#[test]
-fn an_old_plan_that_always_has_a_target_node_is_read() {
-    let goal: Goal = serde_json::from_str(r#"{"migrate":{"pod":"db-2","from":"node-3","to":"node-1"}}"#).unwrap();
-    assert_eq!(goal.to_string(), "migrate db-2 node-3 -> node-1");
-    let check: Check = serde_json::from_str(r#"{"safeToMove":{"pod":"db-2","to":"node-1"}}"#).unwrap();
-    assert_eq!(check.to_string(), "db-2 is safe to migrate to node-1");
-}

@@ -1,0 +1,103 @@
+//! Switchover between a primary and a replica, without data loss.
+//! The phases of the plan:
+//!
+//! ```text
+//! before   check that the old primary can connect to the candidate with the candidate's replication credentials
+//! fence    make the old primary read-only and disconnect its clients; wait for the candidate to apply everything; make the
+//!          old primary replicate from the candidate, which is still read-only; keep semi-synchronous replication enabled
+//! promote  stop replication on the candidate and make it writable; redirect clients
+//! after    disconnect the clients of the old primary again, and compare its transactions; make the other replicas replicate from it
+//! ```
+//!
+//! The fast path needs `super_read_only`, which stops all users and survives a restart. It redirects clients, fences and promotes
+//! without probes in between.
+//!
+//! Group Replication needs one command on the candidate. A primary that does not respond needs a failover (`failover`).
+
+mod check;
+mod eligibility;
+mod failover;
+mod repair;
+mod semi_sync_settings;
+mod steps;
+
+#[cfg(test)]
+mod tests;
+use super::semi_sync;
+use super::server::Server;
+use crate::engine::replication::{self, Replication};
+use crate::engine::{ProbeAnswers, Promotion, PromotionRequest, Redirect, SwitchoverPath};
+use crate::plan::Step;
+pub(super) use check::PromotionCheck;
+pub(super) use failover::measure_data_loss;
+pub(super) use repair::repair;
+
+/// Whether Group Replication elects the primary.
+pub(super) fn is_group(answers: &ProbeAnswers<'_>) -> bool {
+    answers.parse(Server::read).servers().any(Server::is_group_member)
+}
+
+type Switchover<'a> = replication::Switchover<'a, Server>;
+type Failover<'a> = replication::Failover<'a, Server>;
+
+impl Replication for Server {
+    type Details = ();
+
+    fn switchover(switchover: &Switchover<'_>) -> Promotion {
+        if switchover.primary.is_group_member() {
+            return steps::group_switchover(switchover);
+        }
+        let plan = if switchover.can_use_fast_path() { Switchover::fast_path } else { Switchover::safe_path };
+        Promotion::unless_refused(eligibility::objections(switchover), || plan(switchover))
+    }
+
+    fn failover(failover: &Failover<'_>) -> Promotion {
+        let plan = || Promotion::unless_refused(failover.objections(), || failover.promotion());
+        failover.refuse_group_replication().unwrap_or_else(plan)
+    }
+}
+
+/// Returns the objections and steps for promoting a replica.
+pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
+    replication::plan(answers, request, &answers.parse(Server::read))
+}
+
+impl Switchover<'_> {
+    /// Semi-synchronous commits would wait for the old primary, so its replication must be verified before the promotion.
+    fn can_use_fast_path(&self) -> bool {
+        self.request.path != SwitchoverPath::Safe
+            && self.candidate.is_on("super_read_only")
+            && self.primary.is_on("persisted_globals_load")
+            && [self.primary, self.candidate].iter().all(|server| !semi_sync::is_on(semi_sync::source_flag(server)))
+    }
+
+    fn fast_path(&self) -> Promotion {
+        let promote = Step { requires: Vec::new(), ..steps::promote(self) };
+        Promotion {
+            summary: "no data loss; writes pause for about a second".to_owned(),
+            fence: Vec::new(),
+            promote: vec![steps::fence_and_catch_up(self), steps::demote(self), promote],
+            redirect: Redirect::BeforePromotion,
+            ..self.safe_path()
+        }
+    }
+
+    fn safe_path(&self) -> Promotion {
+        Promotion {
+            summary: "no data loss; writes pause for a few seconds while the candidate applies the last transactions"
+                .to_owned(),
+            notes: eligibility::notes(self),
+            before: vec![steps::test_connection(self)],
+            fence: [steps::fence(self), steps::catch_up(self)]
+                .into_iter()
+                .chain(steps::enable_semi_sync(self))
+                .chain([steps::demote(self)])
+                .collect(),
+            promote: vec![steps::promote(self)],
+            after: steps::after(self),
+            in_one_batch: true,
+            redirect: Redirect::AfterPromotion,
+            ..Promotion::default()
+        }
+    }
+}

@@ -1,0 +1,273 @@
+//! The probe of a server, and the state that it reports.
+
+use std::collections::BTreeMap;
+
+use super::channel::Channel;
+use super::history::Gtids;
+use super::result_tables::{ResultTables, Row, cell, filters};
+use crate::engine::answer;
+use crate::engine::script::probe_argv;
+use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput, Sessions};
+
+/// Identifies the answer of this probe.
+pub(super) const ID: &str = "mysql";
+
+/// Finds the client, user and password inside the container, then queries the tables.
+const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("probe.sh"));
+
+/// Builds the probe. It opens two connections with the server's own client.
+pub(super) fn probe(container: &ContainerName) -> Probe {
+    Probe { id: ID, container: container.clone(), argv: probe_argv(SCRIPT, &[]) }
+}
+
+/// The tables that `probe.sh` queries. A value that the server does not have is missing, never zero.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Server {
+    variables: BTreeMap<String, String>,
+    status: BTreeMap<String, String>,
+    /// Its `server_id`.
+    pub(super) id: u32,
+    /// Whether clients can write: neither `read_only` nor `super_read_only` is on.
+    pub(super) is_writable: bool,
+    /// Its replication channels.
+    pub(super) channels: Vec<Channel>,
+    /// The replicas that are registered with it.
+    pub(super) registered: Vec<RegisteredReplica>,
+    /// Its view of the replication group; empty without one.
+    pub(super) group: Vec<GroupRow>,
+    /// Its binary log files with their sizes in bytes, in order.
+    pub(super) logs: Vec<(String, u64)>,
+    /// The filters of its binary log, such as `Binlog_Ignore_DB=bills`.
+    pub(super) binlog_filters: Vec<String>,
+    /// The scheduled events that run if it is the primary.
+    pub(super) events: Option<String>,
+    /// The connected users to whom `read_only` does not apply; MariaDB only.
+    pub(super) privileged_users: Option<String>,
+    /// Client sessions by state, without our own.
+    sessions: BTreeMap<String, u32>,
+    /// Home directory of the server process, if it reads option files there and no argument overrides `read_only`; MariaDB
+    /// only, and only if it can be read.
+    home: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct RegisteredReplica {
+    /// Its `server_id`.
+    pub(super) id: u32,
+    /// Its `report_host`, if it is set.
+    pub(super) host: Option<String>,
+}
+
+/// A row of `replication_group_members`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct GroupRow {
+    /// `MEMBER_ID`: the member's UUID.
+    pub(super) uuid: String,
+    /// `MEMBER_HOST`.
+    pub(super) host: String,
+    /// `MEMBER_STATE`: `ONLINE`, `RECOVERING`, `OFFLINE`, `ERROR` or `UNREACHABLE`.
+    pub(super) state: String,
+    /// `MEMBER_ROLE`: `PRIMARY` or `SECONDARY`.
+    pub(super) role: String,
+}
+
+impl Server {
+    /// Parses the answer of one pod. An incomplete answer is an error.
+    pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
+        Self::parse(answer::stdout_of(outputs, pod, ID)?)
+    }
+
+    fn parse(text: &str) -> Result<Self, String> {
+        let tables = ResultTables::read(text)?;
+        let variables = tables.pairs("variables")?;
+        let required =
+            |name: &str| variables.get(name).cloned().ok_or_else(|| format!("unexpected output: no variable {name}"));
+        let off = |name: &str| is_off(&required(name)?).ok_or_else(|| format!("unexpected output: invalid {name}"));
+        required("version")?;
+        // MariaDB has no `super_read_only`; from version 12 on, its `read_only` has more values than ON and OFF.
+        let is_writable = off("read_only")? && (!variables.contains_key("super_read_only") || off("super_read_only")?);
+        let channels = tables.rows("replication")?.iter().filter_map(Channel::read).collect::<Result<_, _>>()?;
+        // Older snapshots do not have this table.
+        let options = tables.pairs("options").unwrap_or_default();
+        let option = |name: &str| cell(&options, &[name]).map(str::to_owned);
+        Ok(Self {
+            id: required("server_id")?.parse().map_err(|_| "unexpected output: invalid server_id")?,
+            is_writable,
+            channels,
+            registered: tables.rows("replicas")?.iter().filter_map(registered).collect(),
+            group: tables.rows("group")?.iter().filter_map(group).collect(),
+            logs: tables.rows("logs")?.iter().filter_map(log).collect(),
+            sessions: tables
+                .rows("sessions")?
+                .iter()
+                .map(sessions)
+                .collect::<Option<_>>()
+                .ok_or("unexpected output: invalid sessions")?,
+            status: tables.pairs("status")?,
+            binlog_filters: tables
+                .rows("binlog")
+                .into_iter()
+                .flatten()
+                .flat_map(|row| filters(row, "Binlog_"))
+                .collect(),
+            events: option("events").map(|events| answer::one_line(&events)),
+            privileged_users: option("privileged_users").map(|users| answer::one_line(&users)),
+            home: option("home"),
+            variables,
+        })
+    }
+
+    /// Returns a variable, if it has a value.
+    pub(super) fn variable(&self, name: &str) -> Option<&str> {
+        self.variables.get(name).map(String::as_str).filter(|value| !value.is_empty())
+    }
+
+    /// Returns a status variable.
+    pub(super) fn status(&self, name: &str) -> Option<&str> {
+        self.status.get(name).map(String::as_str)
+    }
+
+    /// Whether a variable is on.
+    pub(super) fn is_on(&self, name: &str) -> bool {
+        matches!(self.variable(name), Some("ON" | "1"))
+    }
+
+    /// Whether the server is MariaDB.
+    pub(super) fn is_mariadb(&self) -> bool {
+        self.variable("version").is_some_and(|version| version.contains("MariaDB"))
+    }
+
+    /// Returns the `server_uuid`; MariaDB has none.
+    pub(super) fn uuid(&self) -> Option<&str> {
+        self.variable("server_uuid")
+    }
+
+    /// Returns the version without the vendor's suffix.
+    pub(super) fn short_version(&self) -> &str {
+        let version = self.variable("version").unwrap_or_default();
+        version.split('-').next().unwrap_or(version)
+    }
+
+    /// Returns the executed transactions; `None` without GTIDs.
+    pub(super) fn executed_gtids(&self) -> Option<Gtids> {
+        if self.is_mariadb() {
+            return Gtids::parse_positions(self.variables.get("gtid_current_pos")?);
+        }
+        let gtids_enabled = self.variable("gtid_mode")?.starts_with("ON");
+        Gtids::parse_set(self.variables.get("gtid_executed")?).filter(|_| gtids_enabled)
+    }
+
+    /// Returns the executed and the received transactions; `None` if they are unknown.
+    pub(super) fn received_and_executed_gtids(&self) -> Option<Gtids> {
+        let mut known = self.executed_gtids()?;
+        for channel in &self.channels {
+            known = known.union(&self.parse_gtids(channel.received.as_deref().unwrap_or_default())?)?;
+        }
+        Some(known)
+    }
+
+    /// Returns the executed transactions that another server does not have; `None` if they are unknown.
+    pub(super) fn difference(&self, other: &Self) -> Option<Gtids> {
+        let own = self.executed_gtids()?;
+        // The binary log of a clone is empty until it has replicated a transaction.
+        if self.is_mariadb() && Some(&own) != other.executed_gtids().as_ref() {
+            return own.missing_from_binlog(other.variables.get("gtid_binlog_state")?);
+        }
+        own.difference(&other.executed_gtids()?)
+    }
+
+    /// Returns the last transactions of a MariaDB server itself that the binary log of another one does not have. Its position does
+    /// not show them once a later transaction was replicated.
+    pub(super) fn own_missing_from(&self, other: &Self) -> Option<Gtids> {
+        let server = format!("-{}-", self.id);
+        let own: Vec<&str> =
+            self.variable("gtid_binlog_state")?.split(',').filter(|gtid| gtid.contains(&server)).collect();
+        Gtids::parse_positions(&own.join(","))?.missing_from_binlog(other.variables.get("gtid_binlog_state")?)
+    }
+
+    /// Returns the numbers of its version.
+    pub(super) fn release(&self) -> Option<Vec<u32>> {
+        self.short_version().split('.').map(|number| number.parse().ok()).collect()
+    }
+
+    /// Parses GTIDs in the notation of this product.
+    pub(super) fn parse_gtids(&self, text: &str) -> Option<Gtids> {
+        if self.is_mariadb() { Gtids::parse_positions(text) } else { Gtids::parse_set(text) }
+    }
+
+    /// Whether a file on its volume can keep the server read-only after a start. MySQL 8.0 and later persist variables in the
+    /// data directory. MariaDB reads option files in the home directory of its process, which may be the data directory.
+    pub(super) fn can_persist_read_only(&self) -> bool {
+        if !self.is_mariadb() {
+            return !self.short_version().starts_with("5.") && !self.ignores_persisted_variables();
+        }
+        let path = |text: &str| text.trim_end_matches('/').to_owned();
+        self.home.as_deref().map(path).is_some_and(|home| self.variable("datadir").map(path) == Some(home))
+    }
+
+    /// Whether `SET PERSIST` has no effect on its next start.
+    pub(super) fn ignores_persisted_variables(&self) -> bool {
+        self.variable("persisted_globals_load") == Some("OFF")
+    }
+
+    /// Whether it belongs to a Galera cluster.
+    pub(super) fn is_galera(&self) -> bool {
+        self.is_on("wsrep_on")
+    }
+
+    /// Whether it belongs to, or is configured for, a replication group.
+    pub(super) fn is_group_member(&self) -> bool {
+        self.variable("group_replication_group_name").is_some()
+    }
+
+    /// Returns its own row in its view of the group.
+    pub(super) fn own_row(&self) -> Option<&GroupRow> {
+        self.group.iter().find(|row| Some(row.uuid.as_str()) == self.uuid())
+    }
+
+    /// Counts client sessions.
+    pub(super) fn count_sessions(&self) -> Known<Sessions> {
+        let count = |state: &str| self.sessions.get(state).copied().unwrap_or_default();
+        Known::Value(Sessions {
+            active: count("active"),
+            idle: count("idle"),
+            idle_in_transaction: count("idle in transaction"),
+            unclassified: 0,
+        })
+    }
+
+    /// Returns the size of its binary log after a position, in bytes; `None` if the log does not have that file.
+    pub(super) fn bytes_after(&self, file: &str, position: u64) -> Option<u64> {
+        let at = self.logs.iter().position(|(name, _)| name == file)?;
+        let all: u64 = self.logs.get(at..)?.iter().map(|(_, size)| size).sum();
+        Some(all.saturating_sub(position))
+    }
+}
+
+fn is_off(value: &str) -> Option<bool> {
+    match value {
+        "OFF" | "0" => Some(true),
+        "" => None,
+        _ => Some(false),
+    }
+}
+
+fn registered(row: &Row) -> Option<RegisteredReplica> {
+    let id = cell(row, &["Server_Id", "Server_id"])?.parse().ok()?;
+    Some(RegisteredReplica { id, host: cell(row, &["Host"]).map(str::to_owned) })
+}
+
+/// A server with the plugin but without a group has a row without a member ID.
+fn group(row: &Row) -> Option<GroupRow> {
+    let column = |name: &str| cell(row, &[name]).unwrap_or_default().to_owned();
+    let uuid = cell(row, &["MEMBER_ID"])?.to_owned();
+    Some(GroupRow { uuid, host: column("MEMBER_HOST"), state: column("MEMBER_STATE"), role: column("MEMBER_ROLE") })
+}
+
+fn log(row: &Row) -> Option<(String, u64)> {
+    Some((cell(row, &["Log_name"])?.to_owned(), cell(row, &["File_size"])?.parse().ok()?))
+}
+
+fn sessions(row: &Row) -> Option<(String, u32)> {
+    Some((cell(row, &["state"])?.to_owned(), cell(row, &["number"])?.parse().ok()?))
+}

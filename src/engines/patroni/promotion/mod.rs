@@ -1,0 +1,89 @@
+//! A switchover by Patroni, requested through its REST API.
+//!
+//! ```text
+//! before   an empty request tests whether Patroni accepts requests from inside the leader's container
+//! promote  the switchover is requested once; the leader in the DCS afterwards decides whether it succeeded
+//! after    all other members stream from the new leader
+//! ```
+//!
+//! Patroni shuts down PostgreSQL on the leader, and releases the leader key. None of that is done here, and Patroni cannot
+//! cancel it.
+//!
+//! `failover` is for a leader that does not respond and that Patroni does not replace automatically.
+
+mod eligibility;
+mod failover;
+mod steps;
+
+#[cfg(test)]
+mod tests;
+
+use super::rest::ApiState;
+use crate::engine::replication::{self, Replication};
+use crate::engine::{ProbeAnswers, Promotion, PromotionRequest, Redirect};
+use crate::engines::postgres;
+use crate::model::{Objection, Rule};
+pub(super) use steps::PromotionCheck;
+
+type Switchover<'a> = replication::Switchover<'a, ApiState>;
+type Failover<'a> = replication::Failover<'a, ApiState>;
+
+impl Replication for ApiState {
+    type Details = ();
+
+    fn switchover(switchover: &Switchover<'_>) -> Promotion {
+        let Some(cluster) = &switchover.primary.cluster else {
+            let measured =
+                format!("Patroni on {} lists no members: its DCS does not respond", switchover.from.pod.name);
+            return Promotion::refused(vec![no_dcs(measured)]);
+        };
+        let mut objections = eligibility::objections(switchover, cluster);
+        objections.extend(postgres::check_unlogged_tables(switchover.answers));
+        Promotion::unless_refused(objections, || switchover.promotion())
+    }
+
+    fn failover(failover: &Failover<'_>) -> Promotion {
+        failover.plan().unwrap_or_else(|objection| Promotion::refused(vec![objection]))
+    }
+
+    fn reporter(pod: &str) -> String {
+        format!("Patroni on {pod}")
+    }
+}
+
+/// Plans the promotion of a standby.
+pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
+    replication::plan(answers, request, &answers.parse(ApiState::read))
+}
+
+fn no_dcs(measured: String) -> Objection {
+    Rule::NotRead.unknown(measured).limit("the DCS must respond: it stores the leader")
+}
+
+impl Switchover<'_> {
+    /// The old leader's name in Patroni.
+    fn listed_leader(&self) -> &str {
+        self.primary.name().unwrap_or(&self.from.pod.name)
+    }
+
+    /// The candidate's name in Patroni.
+    fn listed_candidate(&self) -> &str {
+        self.candidate.name().unwrap_or(&self.request.candidate.pod.name)
+    }
+
+    fn promotion(&self) -> Promotion {
+        let (from, to) = (&self.from.pod.name, &self.request.candidate.pod.name);
+        Promotion {
+            summary: format!(
+                "no data loss unless {to} loses its connection meanwhile; writes pause for a few seconds: Patroni shuts down \
+                 PostgreSQL on {from}, and promotes {to}"
+            ),
+            notes: vec!["Patroni updates its Services and pod labels itself".to_owned()],
+            before: vec![steps::test_api_access(self.from)],
+            promote: vec![steps::request_switchover(self)],
+            after: vec![steps::wait_for_replicas(self)],
+            redirect: Redirect::ByFailoverManager,
+            ..Promotion::default()
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Switchover between a master and a replica, without data loss.
+//!
+//! ```text
+//! before   check that the old master can connect to the candidate, and that both can save their configuration
+//! promote  `FAILOVER`: the master pauses writes until the candidate has caught up, and both change their roles
+//! after    make all others replicate from the candidate by its stable DNS name, and save that
+//! ```
+//!
+//! With Sentinel, the sentinels promote the replica while the master refuses writes. In a Redis Cluster, a replica replaces the master of
+//! its own slots with one command. A master that does not respond needs a failover (`failover`).
+
+mod check;
+mod cluster_failover;
+mod cluster_failover_force;
+mod eligibility;
+mod failover;
+mod failover_command;
+mod repair;
+mod sentinel_failover;
+mod sentinel_switchover;
+
+#[cfg(test)]
+mod tests;
+
+use super::server::Server;
+use super::topology::{Details, ProbedPod, ProbedPods, has_sentinels, is_cluster, is_managed, read_pods};
+use crate::engine::replication::{self, Replication};
+use crate::engine::{FailoverManager, ProbeAnswers, Promotion, PromotionRequest};
+use crate::model::{ContainerName, Known, Objection, PodName, Rule, Workload};
+pub(super) use check::PromotionCheck;
+pub(super) use repair::repair;
+pub(super) use sentinel_switchover::FENCE_REPLICAS;
+
+type Switchover<'a> = replication::Switchover<'a, Server>;
+type Failover<'a> = replication::Failover<'a, Server>;
+
+impl Replication for Server {
+    type Details = Details;
+
+    fn switchover(switchover: &Switchover<'_>) -> Promotion {
+        if is_cluster(switchover.probed_pods) {
+            cluster_failover::promotion(switchover)
+        } else if has_sentinels(switchover.probed_pods) {
+            sentinel_switchover::promotion(switchover)
+        } else {
+            failover_command::promotion(switchover)
+        }
+    }
+
+    fn failover(failover: &Failover<'_>) -> Promotion {
+        if is_cluster(failover.probed_pods) {
+            cluster_failover_force::promotion(failover)
+        } else if has_sentinels(failover.probed_pods) {
+            sentinel_failover::promotion(failover)
+        } else {
+            failover::promotion(failover)
+        }
+    }
+}
+
+/// Returns the objections and steps for promoting a replica.
+pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    if let Some(objection) = check_no_other_sentinels(&probed_pods) {
+        return Promotion::refused(vec![objection]);
+    }
+    let mut promotion = replication::plan(answers, request, &probed_pods);
+    promotion.objections.extend(eligibility::check_durability(&request.candidate.pod.name, &probed_pods));
+    promotion
+}
+
+/// Sentinel, or the nodes of a Redis Cluster.
+pub(super) const MANAGER: FailoverManager = FailoverManager {
+    is_active: |answers| is_managed(&read_pods(answers.pods, answers.outputs)),
+    overrules_operator: false,
+    check_no_other: |answers| check_no_other_sentinels(&read_pods(answers.pods, answers.outputs)),
+    stays_primary: |member| vec![check::is_master(member), check::sentinels_report_master(member)],
+    quorum_loss_hint: |answers| {
+        is_cluster(&read_pods(answers.pods, answers.outputs)).then_some(cluster_failover_force::TAKEOVER_HINT)
+    },
+};
+
+/// Sentinels in other pods are seen only by their connections.
+fn check_no_other_sentinels(probed_pods: &ProbedPods<'_>) -> Option<Objection> {
+    if is_managed(probed_pods) {
+        return None;
+    }
+    let rule = "they would choose another master, and writes would be lost";
+    probed_pods.iter().find_map(|probed| match &probed.server()?.sentinels {
+        Known::Value(0) => None,
+        Known::Value(_) => {
+            let measured = format!("sentinels outside the pods of this database monitor {}", probed.name());
+            let objection = Rule::OtherManager.permanent(measured).limit(rule);
+            Some(objection.hint("run `SENTINEL FAILOVER` on one of them; it can lose the last writes"))
+        }
+        Known::Unknown(why) => {
+            let measured = format!("it is unknown whether sentinels monitor {} ({why})", probed.name());
+            Some(Rule::OtherManager.unknown(measured).limit(rule))
+        }
+    })
+}
+
+/// Returns why a server may start with another role: only a configuration file on a PVC keeps it.
+pub(super) fn unsaved_role(
+    answers: &ProbeAnswers<'_>,
+    workload: &Workload,
+    pod: &PodName,
+    container: &ContainerName,
+) -> Option<String> {
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    let server = probed_pods.named(pod.as_str())?.server()?;
+    if !server.file.as_ref().is_some_and(|file| eligibility::is_on_pvc(workload, container, file)) {
+        return Some("it has no configuration file on a PVC".to_owned());
+    }
+    workload.role_variable().map(|name| format!("the pods start with fixed roles (environment variable {name})"))
+}
+
+/// Finds a replica whose role is only in memory, although its configuration file survives a restart.
+pub(super) fn saved_as_master(
+    answers: &ProbeAnswers<'_>,
+    workload: &Workload,
+    pod: &PodName,
+    container: &ContainerName,
+) -> Option<String> {
+    let server = Server::read(answers.outputs, answers.pods.iter().find(|one| one.name() == *pod)?).ok()?;
+    let names_no_master = !server.in_cluster && server.replicaof_lines.value() == Some(&0);
+    (names_no_master && eligibility::is_on_pvc(workload, container, server.file.as_ref()?))
+        .then(|| "its configuration file has no replicaof; add that line".to_owned())
+}
+
+/// Returns the master of a replica's shard in a Redis Cluster.
+pub(super) fn shard_primary_of(answers: &ProbeAnswers<'_>, candidate: &PodName) -> Option<PodName> {
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    let own = probed_pods.iter().find(|probed| probed.name() == candidate.0)?.node()?;
+    let master = own.master.as_deref()?;
+    let is_master = |probed: &&ProbedPod<'_>| probed.node().is_some_and(|node| node.id == master);
+    probed_pods.iter().find(is_master).map(|probed| probed.pod.name())
+}

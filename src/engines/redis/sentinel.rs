@@ -1,0 +1,132 @@
+//! The state that a sentinel reports.
+
+use super::info::parts;
+use super::probe;
+use super::topology::{ProbedPod, ProbedPods};
+use crate::engine::answer::{self, one_line};
+use crate::model::{Known, Namespace, Part, PartCopy, Pod, ProbeOutput, is_at};
+
+/// A master that a sentinel monitors. Usually there is only one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct MonitoredMaster {
+    /// The master's name in the configuration of the sentinels.
+    pub(super) name: String,
+    /// The master's address.
+    pub(super) master: Address,
+    /// Whether the master has ever answered this sentinel. A new sentinel that cannot log in is flagged only after `down-after-milliseconds`.
+    has_reached_master: bool,
+    /// Number of sentinels that must agree that the master is down.
+    pub(super) quorum: u32,
+    /// Whether a failover is running.
+    pub(super) failover_in_progress: bool,
+    /// The replicas that the sentinel lists, including those that disconnected long ago.
+    pub(super) replicas: Vec<Address>,
+    /// The other sentinels that it lists.
+    pub(super) others: Vec<Address>,
+    /// Why a failover is impossible; `None` if it is possible.
+    pub(super) failover_blocked: Known<Option<String>>,
+}
+
+/// The address of a server or sentinel.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Address {
+    /// An IP address or host name.
+    pub(super) host: String,
+    pub(super) port: String,
+    /// The `replica-priority` of a replica. Sentinels prefer the lowest one; 0 means never.
+    pub(super) priority: Option<u32>,
+    /// Whether the sentinel does not consider it down.
+    pub(super) is_up: bool,
+}
+
+/// Parses the answer of a pod's sentinel; `None` if it has none.
+pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Option<Result<Vec<MonitoredMaster>, String>> {
+    let was_probed = outputs.iter().any(|output| output.pod.0 == pod.meta.name && output.id == probe::SENTINEL_ID);
+    was_probed.then(|| {
+        let parts = parts(answer::stdout_of(outputs, pod, probe::SENTINEL_ID)?)?;
+        let masters = parts.get("masters").ok_or("unexpected output: no masters")?;
+        let part = |section: &str, name: &str| parts.get(format!("{section} {name}").as_str()).copied();
+        let monitored = records(masters).into_iter().map(|record| {
+            let name = record.text("name")?;
+            Some(MonitoredMaster {
+                name: name.to_owned(),
+                master: record.address()?,
+                has_reached_master: record.text("runid") != Some(""),
+                quorum: record.text("quorum")?.parse().ok()?,
+                failover_in_progress: record.text("flags")?.split(',').any(|flag| flag.starts_with("failover")),
+                replicas: addresses(part("replicas", name)?)?,
+                others: addresses(part("sentinels", name)?)?,
+                failover_blocked: match part("ckquorum", name) {
+                    Some(reply) if reply.starts_with("OK ") => Known::Value(None),
+                    Some(reply) if reply.starts_with("NOQUORUM ") => Known::Value(Some(one_line(reply))),
+                    Some(reply) => Known::Unknown(one_line(reply)),
+                    None => Known::unknown("not reported"),
+                },
+            })
+        });
+        monitored.collect::<Option<Vec<_>>>().ok_or_else(|| format!("unexpected output: {}", one_line(masters)))
+    })
+}
+
+impl MonitoredMaster {
+    /// Whether one of the other sentinels runs in this pod.
+    pub(super) fn lists_sentinel(&self, probed: &ProbedPod<'_>) -> bool {
+        self.others.iter().any(|address| probed.is_host(&address.host))
+    }
+
+    /// The sentinels that elect the one to run a failover, as the sentinel of `own` lists them.
+    pub(super) fn voters(&self, own: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>) -> Part {
+        let vote = |address: &Address| {
+            let probed = probed_pods.iter().find(|probed| probed.is_host(&address.host));
+            let is_cut_off = |one: &Self| one.name == self.name && !one.has_reached_master;
+            let works = probed
+                .is_none_or(|probed| matches!(&probed.details.sentinel, Some(Ok(all)) if !all.iter().any(is_cut_off)));
+            PartCopy::new(None, address.is_up && works)
+        };
+        Part::voters("sentinel", self.others.iter().map(vote).chain([PartCopy::new(Some(own.pod.name()), true)]))
+    }
+
+    /// Whether the sentinel still lists a pod, as a replica or as another sentinel.
+    pub(super) fn lists_pod(&self, namespace: &Namespace, name: &str, ip: &str) -> bool {
+        self.replicas.iter().chain(&self.others).any(|address| is_at(namespace, name, Some(ip), &address.host))
+    }
+}
+
+/// Names and values.
+struct Record<'a>(Vec<(&'a str, &'a str)>);
+
+impl<'a> Record<'a> {
+    fn text(&self, name: &str) -> Option<&'a str> {
+        self.0.iter().find(|(key, _)| *key == name).map(|(_, value)| *value)
+    }
+
+    fn address(&self) -> Option<Address> {
+        let priority = self.text("slave-priority").and_then(|priority| priority.parse().ok());
+        let is_up = self.text("flags").is_some_and(|flags| !flags.contains("_down"));
+        Some(Address { host: self.text("ip")?.to_owned(), port: self.text("port")?.to_owned(), priority, is_up })
+    }
+}
+
+/// Parses names and values on alternating lines; every record begins with `name`.
+fn records(text: &str) -> Vec<Record<'_>> {
+    let lines: Vec<&str> = text.lines().map(str::trim_end).collect();
+    let mut records: Vec<Record<'_>> = Vec::new();
+    for pair in lines.chunks_exact(2) {
+        if pair[0] == "name" {
+            records.push(Record(Vec::new()));
+        }
+        if let Some(record) = records.last_mut() {
+            record.0.push((pair[0], pair[1]));
+        }
+    }
+    records
+}
+
+/// Parses the addresses in a list; an error message is not an empty list.
+fn addresses(text: &str) -> Option<Vec<Address>> {
+    let records = records(text);
+    if records.is_empty() && !text.trim().is_empty() {
+        return None;
+    }
+    records.iter().map(Record::address).collect()
+}

@@ -1,0 +1,301 @@
+//! The two copy pods. They are made from the pod template: its image is on the node already, and the scheduler checks that the member
+//! fits on the target node. The parts of the template stay JSON, so that the scheduler also gets the rules of newer Kubernetes versions.
+
+use serde_json::{Map, Value, json};
+
+use super::nodes::toleration;
+use crate::analyze::POD_NAME_LABEL;
+use crate::execute::effects::pod_template::{self, COMMON_FIELDS, security_context};
+use crate::execute::effects::{elements, pick};
+use crate::model::HELPER_LABEL;
+use crate::plan::{Relocation, RunId};
+use crate::wire::parse_bytes;
+
+/// The directory for the mover and its index.
+pub(super) const WORK_DIR: &str = "/kubectl-stateful/work";
+
+/// The directory with the volumes, each mounted under the name of its volumeClaimTemplate.
+pub(super) const VOLUMES_DIR: &str = "/kubectl-stateful/volumes";
+
+/// The capabilities that `root` needs to copy owners, modes and attributes. The Pod Security Standard `baseline` allows all of them.
+const CAPABILITIES: &[&str] = &["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "MKNOD", "SETFCAP"];
+
+/// Fields of the pod template that the scheduler evaluates.
+const SCHEDULING_FIELDS: &[&str] =
+    &["affinity", "nodeSelector", "tolerations", "topologySpreadConstraints", "schedulerName"];
+
+/// Idles until SIGTERM: the mover is started with exec.
+const IDLE: [&str; 3] = ["sh", "-c", "trap 'exit 0' TERM; read -r line"];
+
+/// The memory that the reader requests, in bytes.
+const READER_MEMORY: u64 = 64 << 20;
+
+/// A side of the copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Side {
+    /// Reads the old volumes, on the node of the member.
+    Reader,
+    /// Writes the new volumes, and reserves capacity for the member on the target node.
+    Writer,
+    /// Keeps the member off all nodes: the scheduler also respects the anti-affinity of running pods.
+    Gate,
+}
+
+impl Side {
+    /// The name of the pod.
+    pub(super) fn pod(self, relocation: &Relocation) -> String {
+        match self {
+            Self::Reader => relocation.reader_pod(),
+            Self::Writer => relocation.writer_pod(),
+            Self::Gate => format!("kubectl-stateful-{}-gate", relocation.member),
+        }
+    }
+}
+
+/// How the reader avoids that the kubelet gives the files of the running member another `SELinux` label.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Relabelling {
+    /// The member does not run, or has no `SELinux` level of its own.
+    Harmless,
+    /// The reader gets the level of the member: `s0:c12,c34`.
+    ToLevel(String),
+    /// The level is unknown. A read-only volume source is never relabelled, but not every CSI driver can add such a mount.
+    Forbidden,
+}
+
+impl Relabelling {
+    /// Decides by the security context of the member's process: `system_u:system_r:container_t:s0:c12,c34`.
+    pub(super) fn of_context(context: &str) -> Self {
+        let Some(level) = context.trim_end_matches(['\0', '\n']).splitn(4, ':').nth(3) else { return Self::Harmless };
+        let is_category = |word: &str| word.strip_prefix('c').is_some_and(|number| number.parse::<u16>().is_ok());
+        let is_valid =
+            level == "s0" || level.strip_prefix("s0:").is_some_and(|categories| categories.split(',').all(is_category));
+        if is_valid { Self::ToLevel(level.to_owned()) } else { Self::Forbidden }
+    }
+}
+
+/// Everything that the copy pods are made from.
+pub(super) struct Blueprint<'a> {
+    /// The StatefulSet as the server returns it.
+    pub(super) set: &'a Value,
+    /// The pod of the member. Unlike the template it has passed admission, which adds sidecars and default resources, and may forbid host ports.
+    pub(super) member: Option<&'a Value>,
+    pub(super) relocation: &'a Relocation,
+    pub(super) run: &'a RunId,
+    pub(super) relabelling: Relabelling,
+}
+
+impl Blueprint<'_> {
+    /// Makes the manifest of one of the two pods.
+    pub(super) fn manifest(&self, side: Side) -> Result<Value, String> {
+        let Self { set, relocation, run, .. } = self;
+        let template = &set["spec"]["template"]["spec"];
+        let database = pod_template::container(template, relocation.container.as_str())?;
+        let (mut pod_context, context) = security_contexts(template, database, side);
+        if let Relabelling::ToLevel(level) = &self.relabelling {
+            pod_context["seLinuxOptions"] = json!({"level": level});
+        }
+        let idle = json!({
+            "name": relocation.container,
+            "image": relocation.image.as_ref().map_or_else(|| database["image"].clone(), |image| json!(image)),
+            "imagePullPolicy": database.get("imagePullPolicy"),
+            "command": IDLE,
+            "stdin": true,
+            "securityContext": context,
+        });
+        let mut spec = match side {
+            Side::Reader => self.reader_spec(idle)?,
+            Side::Writer => self.writer_spec(&idle)?,
+            Side::Gate => self.gate_spec(idle)?,
+        };
+        let (volumes, mounts) = self.volumes(side);
+        spec.extend(pick(template, COMMON_FIELDS));
+        let mut spec = Value::Object(spec);
+        spec["securityContext"] = pod_context;
+        spec["containers"][0]["volumeMounts"] = json!(mounts);
+        spec["volumes"] = json!(volumes);
+        spec["restartPolicy"] = json!("Never");
+        spec["automountServiceAccountToken"] = json!(false);
+        spec["enableServiceLinks"] = json!(false);
+        spec["terminationGracePeriodSeconds"] = json!(1);
+        Ok(json!({
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": {
+                "name": side.pod(relocation),
+                "labels": {HELPER_LABEL: run.0, "app.kubernetes.io/managed-by": "kubectl-stateful"},
+                "annotations": {
+                    "cluster-autoscaler.kubernetes.io/safe-to-evict": "false",
+                    "karpenter.sh/do-not-disrupt": "true",
+                    "linkerd.io/inject": "disabled",
+                    "sidecar.istio.io/inject": "false",
+                },
+                "ownerReferences": [{
+                    "apiVersion": "apps/v1", "kind": "StatefulSet",
+                    "name": set.pointer("/metadata/name"), "uid": set.pointer("/metadata/uid"),
+                }],
+            },
+            "spec": spec,
+        }))
+    }
+
+    /// The specification with the resources that the member needs.
+    fn member_spec(&self) -> &Value {
+        &self.member.unwrap_or(&self.set["spec"]["template"])["spec"]
+    }
+
+    /// The requests and limits of the database container, which its namespace has admitted.
+    pub(super) fn member_resources(&self) -> Result<Value, String> {
+        let database = pod_template::container(self.member_spec(), self.relocation.container.as_str())?;
+        Ok(json!(pick(&database["resources"], &["requests", "limits"])))
+    }
+
+    /// The volumes of a pod, and their mounts.
+    fn volumes(&self, side: Side) -> (Vec<Value>, Vec<Value>) {
+        let claims = self.relocation.claims.iter().filter(|_| side != Side::Gate).map(|one| {
+            let claim = if side == Side::Reader { one.claim.name.clone() } else { one.copy_claim_name() };
+            let source = json!({"claimName": claim, "readOnly": self.relabelling == Relabelling::Forbidden});
+            let path = format!("{VOLUMES_DIR}/{}", one.template);
+            (
+                json!({"name": one.template, "persistentVolumeClaim": source}),
+                json!({"name": one.template, "mountPath": path, "readOnly": side == Side::Reader}),
+            )
+        });
+        let work = (
+            json!({"name": "kubectl-stateful", "emptyDir": {}}),
+            json!({"name": "kubectl-stateful", "mountPath": WORK_DIR}),
+        );
+        claims.chain([work]).unzip()
+    }
+
+    /// With a memory limit, reading the volume evicts only the reader's own page cache, not that of the member. The limits of the member
+    /// are known to satisfy quotas and `LimitRanges`.
+    fn reader_spec(&self, mut container: Value) -> Result<Map<String, Value>, String> {
+        let database = pod_template::container(self.member_spec(), self.relocation.container.as_str())?;
+        let mut limits = pick(&database["resources"]["limits"], &["cpu"]);
+        // The index needs 16 bytes for 128 KiB, in up to four copies; a million files need 500 MB.
+        let needed = (1 << 30) + self.relocation.claims.iter().map(|one| one.bytes >> 11).max().unwrap_or_default();
+        let memory = database["resources"]["limits"]["memory"]
+            .as_str()
+            .and_then(parse_bytes)
+            .map_or(needed, |limit| limit.clamp(READER_MEMORY, needed));
+        limits.insert("memory".to_owned(), json!(memory.to_string()));
+        container["resources"] =
+            json!({"requests": {"cpu": "10m", "memory": READER_MEMORY.to_string()}, "limits": limits});
+        Ok(Map::from_iter([
+            ("nodeName".to_owned(), json!(self.relocation.source.node.name)),
+            ("tolerations".to_owned(), json!([{"operator": "Exists"}])),
+            ("containers".to_owned(), json!([container])),
+        ]))
+    }
+
+    fn gate_spec(&self, container: Value) -> Result<Map<String, Value>, String> {
+        let mut spec = self.reader_spec(container)?;
+        let member = json!({"matchLabels": {POD_NAME_LABEL: self.relocation.member}});
+        let terms = json!([{"topologyKey": "kubernetes.io/os", "labelSelector": member}]);
+        let affinity = json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}});
+        spec.insert("affinity".to_owned(), affinity);
+        Ok(spec)
+    }
+
+    /// The writer has the scheduling rules of the member, and an idle container for each of its containers that needs resources or ports.
+    fn writer_spec(&self, idle: &Value) -> Result<Map<String, Value>, String> {
+        let member = self.member_spec();
+        let mut spec = pick(&self.set["spec"]["template"]["spec"], SCHEDULING_FIELDS);
+        spec.extend(pick(member, &["resources"]));
+        let tolerations = spec.entry("tolerations").or_insert_with(|| json!([]));
+        *tolerations = elements(tolerations).cloned().chain([toleration(&self.run.relocation_taint())]).collect();
+        pin_to_node(&mut spec, &self.relocation.target.node.name);
+        ignore_in_anti_affinity(&mut spec, self.relocation.member.as_str());
+        // The member itself holds its capacity on this node.
+        if self.relocation.is_in_place() {
+            spec.retain(|field, _| !["resources", "topologySpreadConstraints"].contains(&field.as_str()));
+            spec.extend(self.reader_spec(idle.clone())?.remove_entry("containers"));
+            return Ok(spec);
+        }
+        let stand_in = |original: &Value| {
+            let ports = elements(&original["ports"])
+                .filter(|port| self.member.is_some() && port["hostPort"].as_u64() > Some(0));
+            let mut container = idle.clone();
+            container["name"] = original["name"].clone();
+            container["resources"] = json!(pick(&original["resources"], &["requests", "limits"]));
+            container["ports"] =
+                ports.map(|port| json!(pick(port, &["containerPort", "hostIP", "hostPort", "protocol"]))).collect();
+            container
+        };
+        let needs_capacity = |container: &Value| container["resources"] != json!({}) || container["ports"] != json!([]);
+        let database = pod_template::container(member, self.relocation.container.as_str())?;
+        let (sidecars, init): (Vec<_>, Vec<_>) =
+            elements(&member["initContainers"]).partition(|one| one["restartPolicy"] == "Always");
+        let others = elements(&member["containers"]).filter(|one| one["name"] != database["name"]).chain(sidecars);
+        let containers = std::iter::once(stand_in(database)).chain(others.map(stand_in).filter(needs_capacity));
+        spec.insert("containers".to_owned(), containers.collect());
+        let exits = |mut container: Value| {
+            container["command"] = json!(["sh", "-c", ":"]);
+            container
+        };
+        spec.insert(
+            "initContainers".to_owned(),
+            init.into_iter().map(stand_in).filter(needs_capacity).map(exits).collect(),
+        );
+        Ok(spec)
+    }
+}
+
+/// The member still runs while the writer is scheduled, and must not keep it out of its own zone.
+fn ignore_in_anti_affinity(spec: &mut Map<String, Value>, member: &str) {
+    let path = "/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution";
+    let terms = spec.get_mut("affinity").and_then(|affinity| affinity.pointer_mut(path)?.as_array_mut());
+    for selector in terms.into_iter().flatten().filter_map(|term| term.get_mut("labelSelector")) {
+        let other_pods = json!({"key": POD_NAME_LABEL, "operator": "NotIn", "values": [member]});
+        selector["matchExpressions"] = elements(&selector["matchExpressions"]).cloned().chain([other_pods]).collect();
+    }
+}
+
+/// Restricts the pod to one node, in addition to the rules of the template. `spec.nodeName` would not do: no volume is provisioned for a
+/// pod that bypasses the scheduler.
+fn pin_to_node(spec: &mut Map<String, Value>, node: &str) {
+    let requirement = json!({"key": "metadata.name", "operator": "In", "values": [node]});
+    let affinity = spec.entry("affinity").or_insert_with(|| json!({}));
+    let path = "/nodeAffinity/requiredDuringSchedulingIgnoredDuringExecution/nodeSelectorTerms";
+    if let Some(terms) = affinity.pointer_mut(path).and_then(Value::as_array_mut).filter(|terms| !terms.is_empty()) {
+        for term in terms {
+            match term.get_mut("matchFields").and_then(Value::as_array_mut) {
+                Some(fields) => fields.push(requirement.clone()),
+                None => term["matchFields"] = json!([requirement]),
+            }
+        }
+        return;
+    }
+    affinity["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] =
+        json!({"nodeSelectorTerms": [{"matchFields": [requirement]}]});
+}
+
+/// The security contexts of pod and container: root with the capabilities for copying, or the user of the member if the template requires
+/// `runAsNonRoot`. The reader has no `fsGroup`, because the kubelet would change the group of all files under the running member.
+fn security_contexts(template: &Value, database: &Value, side: Side) -> (Value, Value) {
+    let (mut pod, mut container) = (security_context(template), security_context(database));
+    let requires_non_root = |context: &Value| context["runAsNonRoot"] == json!(true);
+    let as_member = requires_non_root(&pod) || requires_non_root(&container);
+    if let Some(fields) = pod.as_object_mut().filter(|_| side == Side::Reader || !as_member) {
+        let group = fields.remove("fsGroup");
+        fields.remove("fsGroupChangePolicy");
+        // Without root, the files of the member are readable through this group.
+        if let Some(group) = group.filter(|_| as_member) {
+            let groups = fields.entry("supplementalGroups").or_insert_with(|| json!([]));
+            groups.as_array_mut().into_iter().for_each(|groups| groups.push(group.clone()));
+        }
+    }
+    if !as_member {
+        for field in ["runAsUser", "runAsGroup"] {
+            container[field] = json!(0);
+        }
+        container["allowPrivilegeEscalation"] = json!(false);
+        container["privileged"] = json!(false);
+        container["capabilities"] = json!({"drop": ["ALL"], "add": CAPABILITIES});
+    }
+    (pod, container)
+}
+
+#[cfg(test)]
+mod tests;
