@@ -10,13 +10,16 @@ const NAMES_SHOWN: usize = 3;
 /// Names come from clusters, databases and files. One that Kubernetes would refuse as a name or label key is replaced by `INVALID_NAME`, so no name
 /// needs quoting or adds an option.
 pub(crate) fn command(template: &str, names: &[&dyn Display]) -> String {
-    let is_valid = |name: &String| {
-        name.starts_with(|first: char| first.is_ascii_alphanumeric())
-            && name.chars().all(|c| c.is_ascii_alphanumeric() || "-._/:".contains(c))
-    };
-    let mut names =
-        names.iter().map(|name| Some(name.to_string()).filter(is_valid).unwrap_or_else(|| "INVALID_NAME".to_owned()));
+    let mut names = names
+        .iter()
+        .map(|name| Some(name.to_string()).filter(|name| is_plain(name)).unwrap_or_else(|| "INVALID_NAME".to_owned()));
     template.split("{}").flat_map(|text| [text.to_owned(), names.next().unwrap_or_default()]).collect()
+}
+
+/// Whether a name can be part of a [`command`].
+pub(crate) fn is_plain(name: &str) -> bool {
+    name.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "-._/:".contains(c))
 }
 
 /// Formats a size in bytes as an exact quantity of Kubernetes: `1536Mi`, `10G`.

@@ -1,13 +1,13 @@
 //! Plans the commands of this program, so that none is shown that would be refused.
 
-use crate::engines;
+use super::{Checker, Verdict};
 use crate::analyze::Criteria;
 use crate::analyze::facts::Safe;
 use crate::analyze::report::Report;
+use crate::engines;
 use crate::model::{Command, Objection, ObjectionKind, Overrides, PodName, Request, Rule, Snapshot, Uid};
 use crate::plan::{Plan, RestartKind, Revert, RunId, StorageChange, VolumeChange};
-use crate::planner::{AcceptedLoss, Candidate, Migrate, Promote, Refusal, Restart, Situation, Strategy, self};
-use super::{Checker, Verdict};
+use crate::planner::{self, AcceptedLoss, Candidate, Migrate, Promote, Refusal, Restart, Situation, Strategy};
 
 /// Adds the command for a switchover to the reason why the primary is not safe to stop, if a candidate is eligible.
 pub(super) fn suggest_switchover(

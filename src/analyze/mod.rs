@@ -20,19 +20,18 @@ pub(crate) use facts::owners::gitops_owner;
 pub use facts::owners::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
 pub(crate) use facts::reach::volume_nodes_hint;
 pub(crate) use facts::role_reset::is_for_primary;
+pub(crate) use facts::route::{POD_NAME_LABEL, is_for_writes, is_primary_label, is_replica_label};
 pub(crate) use facts::state::{broken_reason, start_failure};
-pub(crate) use facts::route::{ POD_NAME_LABEL, is_for_writes, is_primary_label, is_replica_label,
-};
 pub use findings::evidence::{crashed_containers, has_troubled_pod};
 
 use itertools::Itertools;
 
 use crate::model::{Finding, Recognised, Snapshot, Topology, Uid, Workload};
-use facts::{Facts, copies, ephemeral, head, members, revisions, rows, verdict};
 use facts::context::{DatabaseContext, SetContext};
 use facts::index::Index;
 use facts::leadership::ReplicationState;
 use facts::safety::SafetyCheck;
+use facts::{Facts, copies, ephemeral, head, members, revisions, rows, verdict};
 use report::Report;
 
 /// Options of the user that change the findings.

@@ -161,9 +161,10 @@ async fn run_probes(cluster: &Cluster, request: &ReadRequest, queries: Vec<Pendi
             let answer = if let Probing::Repeatedly(_) = request.probe {
                 shared_timeout.wait(cluster.exec_repeatedly(pod, probe, timeout)).await
             } else {
-                shared_timeout.wait(cluster.exec(&pod.meta.namespace, &pod.name(), probe, timeout)).await
+                shared_timeout.wait(cluster.probe(&pod.meta.namespace, &pod.name(), probe, timeout)).await
             };
-            output(&query, within_budget(answer.unwrap_or_else(Answer::Failed), &kept_bytes))
+            let answer = answer.unwrap_or_else(|why| Ok(Answer::Failed(why)));
+            output(&query, answer.map(|answer| within_budget(answer, &kept_bytes)))
         })
         .buffer_unordered(MAX_CONCURRENT_PROBES)
         .collect()
@@ -196,15 +197,15 @@ fn describe_targets(queries: &[PendingProbe], nodes: &BTreeSet<NodeName>) -> Str
     }
 }
 
-fn output(query: &PendingProbe, answer: Answer) -> ProbeOutput {
-    let obstacle = Obstacle::of(&answer, &query.probe.container);
+fn output(query: &PendingProbe, answer: Result<Answer, Obstacle>) -> ProbeOutput {
+    let answer = answer.and_then(|answer| Obstacle::of(&answer, &query.probe.container).map_or(Ok(answer), Err));
     ProbeOutput {
         namespace: query.pod.meta.namespace.clone(),
         pod: query.pod.name(),
         pod_uid: query.pod.meta.uid.clone(),
         id: query.probe.id.to_owned(),
-        answer: obstacle.as_ref().map_or(answer, |obstacle| Answer::Failed(obstacle.to_string())),
-        obstacle,
+        obstacle: answer.as_ref().err().cloned(),
+        answer: answer.unwrap_or_else(Answer::from),
     }
 }
 

@@ -3,7 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::phrase;
+use super::Context;
+use super::change::{Change, Rolling};
+use super::namespace_args::parse_single_name;
+use super::plan_input::{PlanArgs, PlanInput, find_database, find_member, to_timeout};
+use super::status::Size;
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, ClusterError, parse_duration};
 use crate::collect::{Diagnostics, Keep, read_diagnostics};
@@ -12,13 +16,9 @@ use crate::execute::effects::rollout;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{Allow, ContainerState, Overrides, Phase, Pod, Revision, Snapshot, Workload, WorkloadName};
+use crate::phrase;
 use crate::plan::{Goal, Plan, RestartKind, Revert, RollingRestart, StorageChange, WorkloadRef};
 use crate::planner::{Restart, Situation, select_pods};
-use super::Context;
-use super::change::{Change, Rolling};
-use super::namespace_args::parse_single_name;
-use super::plan_input::{PlanArgs, PlanInput, find_database, find_member, to_timeout};
-use super::status::Size;
 
 /// How many lines of the log of a broken pod are shown, and how many changes of a template.
 const SHOWN_LINES: usize = 5;

@@ -227,7 +227,7 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
         ));
     }
     change.require_named(&run, args.run.is_some(), &journals)?;
-    change.undo(&run, (&allow.overrides(), args.volume), &journals).await
+    Box::pin(change.undo(&run, (&allow.overrides(), args.volume), &journals)).await
 }
 
 /// Lists runs, or shows one.

@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
-use crate::engines;
-use crate::analyze::DEFAULT_MAX_LAG_BYTES;
-use crate::cluster::{Cluster, parse_duration};
-use crate::execute::effects::pod_template;
-use crate::failure::{Failure, FailureKind};
-use crate::model::Pod;
-use crate::plan::WorkloadRef;
-use crate::planner::{ScaleUp, scale_up, unverified_objection};
 use super::Context;
 use super::change::run_id;
 use super::namespace_args::parse_single_name;
 use super::plan_input::{PlanArgs, find_workload, to_timeout};
 use super::status::Size;
+use crate::analyze::DEFAULT_MAX_LAG_BYTES;
+use crate::cluster::{Cluster, parse_duration};
+use crate::engines;
+use crate::execute::effects::pod_template;
+use crate::failure::{Failure, FailureKind};
+use crate::model::Pod;
+use crate::plan::WorkloadRef;
+use crate::planner::{ScaleUp, scale_up, unverified_objection};
 
 /// Arguments of `scale-up`.
 #[derive(Clone, Debug, clap::Args)]

@@ -1,9 +1,9 @@
 //! Addition of a member: the types that engines share.
 
+use super::voting_group::non_member_finding;
+use super::{Engine, MemberServer, ProbeAnswers};
 use crate::model::{Change, ClaimPolicy, Code, Command, Finding, Objection, Pod, PodName, Severity, Variant, Workload};
 use crate::plan::Step;
-use super::{Engine, MemberServer, ProbeAnswers};
-use super::voting_group::non_member_finding;
 
 /// The addition of a member.
 pub struct AdditionRequest<'a> {

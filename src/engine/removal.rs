@@ -10,6 +10,7 @@ use crate::model::{
     Workload,
 };
 use crate::phrase::count;
+use crate::plan::SafeTo;
 use crate::plan::{AppliedWhen, Check, Effect, Operation, Step, Undo};
 
 /// The output of the probes, as text and parsed.
@@ -92,7 +93,7 @@ impl RemovalRequest<'_> {
 
     /// Makes a step start only while the member is still safe to remove.
     pub(crate) fn when_safe(&self, mut step: Step) -> Step {
-        step.requires.push(Check::SafeToRemove { pod: self.name.clone() });
+        step.requires.push(Check::Safe(SafeTo::Remove(self.name.clone())));
         step
     }
 }

@@ -5,15 +5,15 @@
 
 use serde::Deserialize;
 
-use crate::engine::{AdditionMethod, Engine, Joining, RemovalMethod, Resync};
 use crate::engine::answer::one_line;
 use crate::engine::fingerprint::Fingerprint;
-use crate::engine::operation::operations;
 use crate::engine::operation::Parameter::Text;
-use crate::engine::probed::{ProbedPod, ProbedPods, self};
+use crate::engine::operation::operations;
+use crate::engine::probed::{self, ProbedPod, ProbedPods};
 use crate::engine::script::{change_argv, single_probe};
 use crate::engine::sections::Sections;
 use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VoterRemoval, VotingGroup, VotingMember, host};
+use crate::engine::{AdditionMethod, Engine, Joining, RemovalMethod, Resync};
 use crate::model::{Call, Code, Command, Finding, Known, Pod, PodName, ProbeOutput, Severity, Topology, Workload};
 use crate::phrase::command;
 

@@ -8,16 +8,21 @@ use kubectl_stateful_mover::program::find_mover;
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::{engines, planner};
-use crate::cluster::{Cluster, ClusterError, Command, RequestMode, Scope};
-use crate::collect::{Keep, Probing, ReadRequest, self};
-use crate::model::{AddressList, ContainerName, Known, Measure, Outcome, Pod, PodName, Probe, Resource, Script, Snapshot, fence_taint};
-use crate::plan::{Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, ObjectRef, Operation, Plan, Process, Relocation, RequiredReads, Stage, Timeout};
+use super::effects::helper::{self, HelperState};
+use super::effects::migrate::{self, FinalCopy, Migration, VolumeCopy};
 use super::effects::{StageProgress, nodes, resize, rollout, routing, statefulset, volume_snapshots};
-use super::effects::helper::{HelperState, self};
-use super::effects::migrate::{FinalCopy, Migration, VolumeCopy, self};
 use super::evictions::Eviction;
 use super::target::{ExecutionTarget, SendError, send_sequentially};
+use crate::cluster::{Cluster, ClusterError, Command, RequestMode, Scope};
+use crate::collect::{self, Keep, Probing, ReadRequest};
+use crate::model::{
+    AddressList, ContainerName, Known, Measure, Outcome, Pod, PodName, Probe, Resource, Script, Snapshot, fence_taint,
+};
+use crate::plan::{
+    Effect, EndpointTarget, HELPER_INPUT, HelperPod, ObjectRef, Operation, Plan, Process, Relocation, RequiredReads,
+    Stage, Timeout,
+};
+use crate::{engines, planner};
 
 /// Timeout of a probe while a plan waits, unless the plan has its own.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -74,8 +79,7 @@ impl<'a> LiveCluster<'a> {
                 .collect(),
             labels: None,
             probe: Probing::Repeatedly(self.plan.probe_timeout.map_or(PROBE_TIMEOUT, Timeout::duration)),
-            // No check of these plans depends on it.
-            usage: !matches!(self.plan.goal, Goal::Promote { .. } | Goal::Restart { .. }),
+            usage: reads.usage,
             attachments: reads.attachments,
             container: self.plan.container.clone(),
             engine: Some(self.plan.engine.clone()),

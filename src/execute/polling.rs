@@ -13,6 +13,7 @@ use super::{
 use crate::cluster::{ClusterError, Stopwatch};
 use crate::journal::Journal;
 use crate::model::{Measure, Objection, ObjectionKind, Snapshot, Verdict};
+use crate::plan::RolesHave;
 use crate::plan::{Amount, Check, Event, Plan, RequiredReads, Step, Timeout};
 use crate::planner;
 
@@ -84,7 +85,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 Err(error) => Verdict::unknown(error.to_string()),
             };
             // A run whose new primary does not respond has not achieved its goal.
-            let mut primary = checks.iter().filter(|check| matches!(check, Check::Primary { .. }));
+            let mut primary = checks.iter().filter(|check| matches!(check, Check::Roles(RolesHave::Primary(_))));
             wait.can_be_pending = self.plan.first_pending_step() == Some(index)
                 && verdict.is(ObjectionKind::Transient)
                 && observed

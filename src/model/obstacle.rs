@@ -25,17 +25,20 @@ pub enum Obstacle {
 impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Forbidden => write!(f, "{}", Self::FORBIDDEN),
+            Self::Forbidden => write!(f, "forbidden: create pods/exec"),
             Self::NoProgram { container, program } => write!(f, "container {container} has no {program}"),
             Self::NoCredentials(container) => write!(f, "no credentials in container {container}"),
         }
     }
 }
 
-impl Obstacle {
-    /// The reason of a command that the API server has refused to run.
-    pub const FORBIDDEN: &str = "forbidden: create pods/exec";
+impl From<Obstacle> for Answer {
+    fn from(obstacle: Obstacle) -> Self {
+        Self::Failed(obstacle.to_string())
+    }
+}
 
+impl Obstacle {
     /// The exit code of a probe whose server requires a login that the container does not provide (`EX_NOPERM`).
     const NO_CREDENTIALS_EXIT_CODE: i32 = 77;
 
@@ -44,7 +47,6 @@ impl Obstacle {
     /// A shell continues after a program that it has not found, so even an exit code of 0 does not prove that the output is complete.
     pub fn of(answer: &Answer, container: &ContainerName) -> Option<Self> {
         let error = match answer {
-            Answer::Failed(why) if why == Self::FORBIDDEN => return Some(Self::Forbidden),
             Answer::Ended { exit_code: Self::NO_CREDENTIALS_EXIT_CODE, .. } => {
                 return Some(Self::NoCredentials(container.clone()));
             }

@@ -51,7 +51,6 @@ macro_rules! rules {
             }
 
             /// What it demands, as a lower-case fragment.
-            #[expect(clippy::match_same_arms, reason = "rules with different overrides may demand the same")]
             pub fn text(self) -> &'static str {
                 match self {
                     $(Self::$name => $text,)*

@@ -1,240 +1,234 @@
-//! Conditions as data.
+//! Conditions as data. Each family has a file in `planner/checks` with its text, what it reads, and its judgement.
 
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{ObjectRef, Relocation, ResizeCheck, RestartCheck};
+use super::{ObjectRef, PlannedState, Relocation, WorkloadRef};
 use crate::model::{AddressList, NodeName, PodName};
 
 /// A condition that a step requires or waits for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Check {
-    /// `spec.replicas` has this value; another one means that another user or controller scaled the StatefulSet.
-    Replicas {
-        /// The number of replicas.
-        are: u32,
+    Set(SetHas),
+    /// About the pod with this uid; a new one may have its name.
+    Pod(ObjectRef, PodIs),
+    /// About the helper pod of this name.
+    Helper(String, HelperIs),
+    /// About a member, whichever pod it has by now.
+    Member(PodName, MemberIs),
+    Claim(ObjectRef, ClaimIs),
+    /// These PVCs still exist, and are not terminating.
+    ClaimsKept(Vec<ObjectRef>),
+    Volume(ObjectRef, VolumeIs),
+    /// A migrated member cannot have started on other volumes than its old ones.
+    NewVolumesUnused(Box<Relocation>),
+    Node(ObjectRef, NodeIs),
+    Route(RouteIs),
+    Roles(RolesHave),
+    Safe(SafeTo),
+    Engine(EngineCheck),
+    /// A check that no longer applies once its exception holds.
+    Unless {
+        exception: Box<Self>,
+        check: Box<Self>,
     },
-    /// `spec.replicas` has at least this value.
-    MinReplicas {
-        /// The number of replicas.
-        are: u32,
+    /// A member has received no data since it was drained. Remaining data fails the check immediately, because the drain has ended.
+    StillEmpty(Box<Self>),
+}
+
+/// A condition of the StatefulSet of the plan, or of another one of its database.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum SetHas {
+    /// This `spec.replicas`; another value means that another user or controller scaled it.
+    Replicas(u32),
+    MinReplicas(u32),
+    FewerReplicas(u32),
+    /// Ready pods for this many of its first ordinals.
+    ReadyPods(u32),
+    /// A pod for each of these members.
+    Pods(Vec<PodName>),
+    Annotation {
+        key: String,
+        value: String,
     },
-    /// This member is the primary. Always holds if a failover manager assigns the roles.
-    Primary { pod: PodName },
-    /// No other member reports that it is the primary. Always holds if there are shards.
+    /// No deletion timestamp.
+    NoDeletion,
+    /// `OnDelete` with its own update strategy saved, or that strategy back.
+    Hold {
+        set: WorkloadRef,
+        held: bool,
+    },
+    /// A template with the `ControllerRevision` of this name.
+    Revision {
+        set: WorkloadRef,
+        revision: String,
+    },
+    /// No pod with an old revision, so that its controller replaces none.
+    UpdatedPods(WorkloadRef),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum PodIs {
+    Deleted,
+    /// Deleted, for a plan that needs the confirmation of the kubelet: it fails once the node is not ready.
+    Stopped,
+    /// Terminating or deleted.
+    Terminating,
+    /// Deleted already, or its deletion would change its revision or lose a PVC.
+    NotReplaceable,
+    /// Replaced by a pod that is ready with the same PVCs.
+    Replaced,
+    /// With this value of a label; `None` if it must not have the label.
+    Labelled {
+        key: String,
+        value: Option<String>,
+    },
+    /// Replaced by a pod that is ready on another node, with its volumes attached there.
+    Reattached {
+        from: ObjectRef,
+        /// `None` if any other node will do.
+        to: Option<NodeName>,
+        /// The PVs that a CSI driver had attached to the source node.
+        volumes: Vec<ObjectRef>,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum HelperIs {
+    /// Created by this run, and succeeded.
+    Successful,
+    Deleted,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum MemberIs {
+    /// No longer on a node, or terminating there unless it must have `stopped`.
+    Evicted { node: NodeName, stopped: bool },
+    /// Without a scheduled pod, except the one that was terminating.
+    NotScheduled { terminating: Option<ObjectRef> },
+    /// Scheduled with new volumes: from now on it may write to them.
+    ScheduledOn {
+        /// `None` if the scheduler chooses the node.
+        to: Option<NodeName>,
+        /// Its PVCs before the migration.
+        claims: Vec<ObjectRef>,
+    },
+    /// Like `ScheduledOn`, and ready.
+    RunningOn { to: Option<NodeName>, claims: Vec<ObjectRef> },
+    /// A new member of the cluster of the others that has caught up.
+    InSync,
+    /// Back in its cluster with a role, and with all its data.
+    Rejoined,
+    /// Without client sessions, or not responding.
+    WithoutClients,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum ClaimIs {
+    Deleted,
+    /// Of the size of the plan, or its file system grows only at the next mount.
+    Expanded,
+    /// Larger than this many bytes as the kubelet measures it, or its file system grows only at the next mount.
+    GrownBeyond(u64),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum VolumeIs {
+    Deleted,
+    Kept,
+    /// Usable on a ready node.
+    Reachable,
+    /// No longer released: an undo has reserved it for its PVC.
+    ReservedAgain,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum NodeIs {
+    Cordoned(bool),
+    Ready,
+    /// Ready for long enough that its kubelet has stopped its old pods.
+    Stable,
+    /// Without a heartbeat since the one at this time.
+    SilentSince(Timestamp),
+    /// With or without the out-of-service taint.
+    OutOfService(bool),
+}
+
+/// A condition of the Services that lead to the members.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum RouteIs {
+    /// A Service selects pods by this label.
+    Selecting { service: ObjectRef, key: String, value: String },
+    /// A Service without selector lists the current address of the member `to`, and no longer the address `not`.
+    Addressing { service: String, list: AddressList, to: PodName, not: String },
+    /// No Service sends writes to this member.
+    Avoiding(PodName),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum RolesHave {
+    /// This primary. Always holds if a failover manager assigns the roles.
+    Primary(PodName),
+    /// A primary other than this member, which therefore has only replicated data.
+    PrimaryOtherThan(PodName),
+    /// No other member that reports to be the primary. Always holds if there are shards.
     NoPrimaryExcept {
-        /// The members that may be the primary.
         pods: Vec<PodName>,
         /// Whether it also holds if a failover manager assigns the roles.
         unless_managed: bool,
     },
-    /// A member is terminating or no longer on a node, whichever pod it has by now.
-    Evicted {
-        pod: PodName,
-        node: NodeName,
-        /// Whether its termination must have ended.
-        stopped: bool,
-    },
-    /// A migrated member cannot have started on other volumes than its old ones.
-    NewVolumesUnused(Box<Relocation>),
-    /// A primary that was stopped can start again: no other member has become the primary. Also holds once it responds.
-    NotReplaced {
-        /// The stopped primary.
-        pod: PodName,
-    },
-    /// One of these members is the primary, or all others are known not to accept writes.
-    OtherRolesKnown {
-        /// The old primary and its candidate.
-        pods: Vec<PodName>,
-    },
-    /// The failed primary has no more unreplicated transactions than the plan announced.
-    DataLossAtMost {
-        /// Its pod. Once that is deleted, nothing can be measured.
-        pod: ObjectRef,
-        /// The announced number.
-        transactions: u64,
-    },
-    /// A check that waits for members. It no longer applies once the StatefulSet was scaled down.
-    UnlessScaledDown {
-        /// The number of replicas for which the check was planned.
-        from: u32,
-        check: Box<Self>,
-    },
-    /// The pods of the first ordinals are ready.
-    Ready {
-        /// How many ordinals.
-        ordinals: u32,
-    },
-    /// These members have pods.
-    Exist { pods: Vec<PodName> },
-    /// The pod with this uid no longer exists; a new one may have its name.
-    PodGone { pod: ObjectRef },
-    /// Like `PodGone`, for a plan that needs the confirmation of the kubelet: it fails once the node is not ready.
-    PodStopped { pod: ObjectRef },
-    /// It is safe to remove the pod of the highest ordinal. Evaluates all safety checks again.
-    SafeToRemove {
-        /// The pod to be removed.
-        pod: PodName,
-    },
-    /// It is safe to add the pod of the next ordinal. Evaluates the safety checks of the cluster again.
-    SafeToAdd {
-        /// The pod to be added.
+    /// No successor of a primary that was stopped, so that it can start again. Also holds once it responds.
+    NoSuccessorOf(PodName),
+    /// A primary among these members, or else no other member that may accept writes.
+    NoUnknownExcept(Vec<PodName>),
+}
+
+/// The safety checks of a command, evaluated again.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum SafeTo {
+    /// Remove the pod of the highest ordinal.
+    Remove(PodName),
+    /// Add the pod of the next ordinal.
+    Add {
         pod: PodName,
         /// The revision of the pod template for which the plan was made.
         revision: String,
         /// Whether its orphaned PVCs are about to be deleted.
         deletes_pvcs: bool,
     },
-    /// A member is in the cluster of the others, and has caught up.
-    InSync { pod: PodName },
-    /// A PVC is deleted.
-    ClaimGone { claim: ObjectRef },
-    /// These PVCs still exist, and are not terminating.
-    ClaimsKept { claims: Vec<ObjectRef> },
-    /// No Service sends writes to a member.
-    NoWritesRouted { pod: PodName },
-    /// A PV is deleted.
-    VolumeGone { volume: ObjectRef },
-    /// A ready node can mount a PV.
-    VolumeReachable { volume: ObjectRef },
-    /// A PV still exists.
-    VolumeKept { volume: ObjectRef },
-    /// A member has no client sessions, or does not respond.
-    NoClients { pod: PodName },
-    /// A member other than this one is the primary, so this one only has replicated data.
-    OtherPrimary { pod: PodName },
-    /// Other peers have a complete copy of all data of this one.
-    OtherCopies { pod: PodName },
-    /// Another check, until an undo has reserved an old volume for its PVC again.
-    WhileReleased {
-        /// The old PV.
-        volume: ObjectRef,
-        check: Box<Self>,
-    },
-    /// Another check, as long as a member is on a node and not terminating. It guards a step that stops the member itself.
-    WhileOnNode { pod: PodName, node: NodeName, check: Box<Self> },
-    /// A Service selects pods by this label.
-    Selects {
-        service: ObjectRef,
-        /// The label in its selector.
-        key: String,
-        value: String,
-    },
-    /// A Service without selector points to one address and no longer to another one.
-    Addressed {
-        service: String,
-        /// The object that lists its addresses.
-        list: AddressList,
-        /// The member whose current address must be listed.
-        to: PodName,
-        /// The address that must not be listed.
-        not: String,
-    },
-    /// A pod has a label with this value, or does not have the label.
-    Labelled {
+    Promote(PodName),
+    /// Continue a switchover to this candidate: it needs no more overrides than its plan has.
+    ContinuePromotion(PodName),
+    /// Stop a failed primary: it has no more unreplicated transactions than the plan announced. Once its pod is deleted, nothing can be measured.
+    Lose {
         pod: ObjectRef,
-        /// The label.
-        key: String,
-        /// The value; `None` if the label must not exist.
-        value: Option<String>,
+        transactions: u64,
     },
-    /// The StatefulSet has an annotation with this value.
-    Annotated {
-        /// The annotation.
-        key: String,
-        value: String,
-    },
-    /// It is safe to promote this member. Evaluates all safety checks again.
-    SafeToPromote { pod: PodName },
-    /// A switchover that has started needs no more overrides than its plan has.
-    NoNewRisks {
-        /// The candidate.
+    /// Migrate a member; `to` is `None` if the scheduler chooses the node.
+    Move {
         pod: PodName,
-    },
-    /// It is safe to migrate this member to another node. Evaluates all safety checks again.
-    SafeToMove {
-        pod: PodName,
-        /// The target node; `None` if the scheduler chooses it.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<NodeName>,
     },
-    /// A member is ready on another node, with its volumes attached there.
-    Reattached {
-        /// Its pod before the migration.
+    /// Start a peer with empty volumes: the others have a complete copy of all its data.
+    Empty(PodName),
+    /// Replace a pod, whose member is in the state that the plan expects.
+    Restart {
         pod: ObjectRef,
-        /// The source node.
-        from: ObjectRef,
-        /// The target node; `None` if any other node will do.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        to: Option<NodeName>,
-        /// The PVs that a CSI driver had attached to the source node.
-        volumes: Vec<ObjectRef>,
+        state: PlannedState,
     },
-    /// A member is scheduled on a node with new volumes: from now on it may write to them.
-    ScheduledOn {
-        pod: PodName,
-        /// The node; `None` if the scheduler chooses it.
-        to: Option<NodeName>,
-        /// Its PVCs before the migration.
-        claims: Vec<ObjectRef>,
-    },
-    /// A member is ready on a node with new volumes.
-    RunsOn {
-        pod: PodName,
-        /// The node; `None` if the scheduler chooses it.
-        to: Option<NodeName>,
-        /// Its PVCs before the migration.
-        claims: Vec<ObjectRef>,
-    },
-    /// A node is cordoned, or is not.
-    Cordoned {
-        node: ObjectRef,
-        /// Whether it must be cordoned.
-        cordoned: bool,
-    },
-    /// A node is `Ready`.
-    NodeReady { node: ObjectRef },
-    /// A node has been `Ready` for long enough that its kubelet has stopped its old pods.
-    NodeStable { node: ObjectRef },
-    /// A node has sent no heartbeat since then: its kubelet has not renewed its lease.
-    NodeUnreachable {
-        node: ObjectRef,
-        /// The time of the last heartbeat.
-        since: Timestamp,
-    },
-    /// A node has the out-of-service taint, or does not.
-    OutOfService {
-        node: ObjectRef,
-        /// Whether it must have the taint.
-        tainted: bool,
-    },
-    /// No pod of a member is scheduled, except the one that is terminating.
-    NotScheduled {
-        member: PodName,
-        /// The terminating pod; `None` if there was none.
-        terminating: Option<ObjectRef>,
-    },
-    /// The helper pod of this run succeeded.
-    HelperPodSucceeded {
-        /// Its name.
-        helper: String,
-    },
-    /// The helper pod is deleted.
-    HelperPodGone {
-        /// Its name.
-        helper: String,
-    },
-    /// A condition of a rolling restart.
-    Restart(RestartCheck),
-    /// A condition of a resize.
-    Resize(ResizeCheck),
-    /// A condition that only the engine can evaluate.
-    Engine(EngineCheck),
-    /// A member has received no data since it was drained. Remaining data fails the check immediately, because the drain has ended.
-    StillEmpty(Box<Self>),
 }
 
 /// A condition that only an engine can evaluate.
@@ -268,80 +262,5 @@ impl EngineCheck {
     /// Returns a parameter; empty if there is none of that name.
     pub fn param(&self, key: &str) -> &str {
         self.params.get(key).map(String::as_str).unwrap_or_default()
-    }
-}
-
-fn node_or_any(node: Option<&NodeName>) -> &str {
-    node.map_or("a node", NodeName::as_str)
-}
-
-impl std::fmt::Display for Check {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Replicas { are } => write!(f, "spec.replicas is {are}"),
-            Self::MinReplicas { are } => write!(f, "spec.replicas is at least {are}"),
-            Self::Primary { pod } => write!(f, "{pod} is the primary"),
-            Self::NoPrimaryExcept { .. } => write!(f, "no other member is the primary"),
-            Self::Evicted { pod, node, stopped: true } => write!(f, "{pod} has stopped on {node}"),
-            Self::Evicted { pod, node, stopped: false } => write!(f, "{pod} is evicted from {node}"),
-            Self::NewVolumesUnused(relocation) => write!(f, "{} has not started on another volume", relocation.member),
-            Self::NotReplaced { pod } => write!(f, "no other member was promoted while {pod} was down"),
-            Self::OtherRolesKnown { .. } => write!(f, "the roles of the other members are known"),
-            Self::DataLossAtMost { .. } => write!(f, "the data loss has not grown"),
-            Self::Ready { ordinals: 1 } => write!(f, "the remaining pod is ready"),
-            Self::Ready { ordinals } => write!(f, "{ordinals} pods are ready"),
-            Self::Exist { pods } => {
-                let names: Vec<&str> = pods.iter().map(PodName::as_str).collect();
-                write!(f, "{} {}", names.join(", "), if names.len() == 1 { "has a pod" } else { "have pods" })
-            }
-            Self::PodGone { pod } | Self::PodStopped { pod } => write!(f, "pod/{} is deleted", pod.name),
-            Self::SafeToRemove { pod } => write!(f, "{pod} is safe to remove"),
-            Self::SafeToAdd { pod, .. } => write!(f, "{pod} is safe to add"),
-            Self::InSync { pod } => write!(f, "{pod} is in sync"),
-            Self::ClaimGone { claim } => write!(f, "pvc/{} is deleted", claim.name),
-            Self::ClaimsKept { .. } => write!(f, "the members with the data still have their PVCs"),
-            Self::NodeStable { node } => write!(f, "node/{} has been Ready for a minute", node.name),
-            Self::VolumeGone { volume } => write!(f, "pv/{} is deleted", volume.name),
-            Self::OtherPrimary { pod } => write!(f, "a member other than {pod} is the primary"),
-            Self::VolumeReachable { volume } => write!(f, "a ready node can mount pv/{}", volume.name),
-            Self::VolumeKept { volume } => write!(f, "pv/{} still exists", volume.name),
-            Self::NoClients { pod } => write!(f, "{pod} has no clients, or does not respond"),
-            Self::NoWritesRouted { pod } => write!(f, "no Service sends writes to {pod}"),
-            Self::Selects { service, value, .. } => write!(f, "service/{} selects {value}", service.name),
-            Self::Addressed { service, to, .. } => write!(f, "service/{service} points to {to}"),
-            Self::Labelled { pod, key, value: Some(value) } => write!(f, "{} has label {key}={value}", pod.name),
-            Self::Labelled { pod, key, value: None } => write!(f, "{} has no label {key}", pod.name),
-            Self::Annotated { key, .. } => write!(f, "the StatefulSet has annotation {key}"),
-            Self::SafeToPromote { pod } | Self::NoNewRisks { pod } => write!(f, "{pod} is safe to promote"),
-            Self::SafeToMove { pod, to: Some(to) } => write!(f, "{pod} is safe to migrate to {to}"),
-            Self::SafeToMove { pod, to: None } => write!(f, "{pod} is safe to migrate to another node"),
-            Self::Reattached { pod, from, to, volumes } => {
-                match to {
-                    Some(to) => write!(f, "{} is ready on {to}", pod.name)?,
-                    None => write!(f, "{} is ready on a node other than {}", pod.name, from.name)?,
-                }
-                let names: Vec<&str> = volumes.iter().map(|volume| volume.name.as_str()).collect();
-                if names.is_empty() { Ok(()) } else { write!(f, ", with {} attached there", names.join(", ")) }
-            }
-            Self::ScheduledOn { pod, to, .. } => write!(f, "{pod} is scheduled on {}", node_or_any(to.as_ref())),
-            Self::RunsOn { pod, to, .. } => write!(f, "{pod} is ready on {}", node_or_any(to.as_ref())),
-            Self::OtherCopies { pod } => write!(f, "other members have all data of {pod}"),
-            Self::Resize(check) => check.fmt(f),
-            Self::Cordoned { node, cordoned: true } => write!(f, "node/{} is cordoned", node.name),
-            Self::Cordoned { node, cordoned: false } => write!(f, "node/{} is not cordoned", node.name),
-            Self::NodeReady { node } => write!(f, "node/{} is Ready", node.name),
-            Self::NodeUnreachable { node, .. } => write!(f, "node/{} sends no heartbeats", node.name),
-            Self::OutOfService { node, tainted: true } => write!(f, "node/{} has the out-of-service taint", node.name),
-            Self::OutOfService { node, tainted: false } => write!(f, "node/{} has no out-of-service taint", node.name),
-            Self::NotScheduled { member, .. } => write!(f, "no new pod of {member} is scheduled"),
-            Self::HelperPodSucceeded { helper } => write!(f, "helper pod {helper} succeeded"),
-            Self::HelperPodGone { helper } => write!(f, "helper pod {helper} is deleted"),
-            Self::Restart(check) => check.fmt(f),
-            Self::Engine(check) => f.write_str(&check.description),
-            Self::StillEmpty(check)
-            | Self::WhileReleased { check, .. }
-            | Self::WhileOnNode { check, .. }
-            | Self::UnlessScaledDown { check, .. } => check.fmt(f),
-        }
     }
 }

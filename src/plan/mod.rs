@@ -11,7 +11,6 @@
 //! no separate code path for dry runs.
 
 mod check;
-mod difference;
 mod effect;
 mod event;
 mod operation;
@@ -32,8 +31,9 @@ use crate::model::Accepted;
 use crate::model::{
     Meta, Namespace, NodeName, Overrides, PodName, Rule, Uid, Workload, WorkloadName, deserialize_name,
 };
-pub use check::{Check, EngineCheck};
-pub use difference::{ChangeKind, Difference, differences};
+pub use check::{
+    Check, ClaimIs, EngineCheck, HelperIs, MemberIs, NodeIs, PodIs, RolesHave, RouteIs, SafeTo, SetHas, VolumeIs,
+};
 pub use effect::{AppliedWhen, Effect, EndpointTarget, HELPER_INPUT, HelperPod, Process};
 pub use event::{Amount, Event};
 pub use operation::Operation;
@@ -42,9 +42,9 @@ pub use phase::{OnFailure, OnInterruption, Outage, Phase, UndoRules};
 pub use reads::RequiredReads;
 pub use relocation::{NewVolume, RelocatedClaim, Relocation, RelocationNode, Stage, Strategy, VolumeChoice};
 pub use resize::{
-    CopyOptions, RecreateStage, Recreation, ResizeCheck, ResizeEffect, Resized, Resources, StorageChange, VolumeChange,
+    CopyOptions, RecreateStage, Recreation, ResizeEffect, Resized, Resources, StorageChange, VolumeChange,
 };
-pub use restart::{PlannedState, RestartCheck, RestartKind, Revert, RollingRestart};
+pub use restart::{PlannedState, RestartKind, Revert, RollingRestart};
 pub use run::{JournalEntry, JournalEvent, Progress, ROLES_KNOWN_FOR, Run, RunStatus, Unreadable};
 pub use sequence::{Evacuation, MigrateOptions, Sequence};
 pub use step::{Reversal, Step, Timeout, Undo, When};
@@ -236,7 +236,8 @@ pub struct Plan {
     /// Notes for people: which PVCs are kept, what cannot be undone.
     pub notes: Vec<String>,
     /// Those of the notes that matter only after the run.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")] pub cleanup_notes: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cleanup_notes: Vec<String>,
     /// Notes that apply only until the run has finished.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub interim_notes: Vec<String>,
@@ -292,7 +293,8 @@ impl Plan {
 
     /// Whether it replaces its StatefulSet with one that has another uid.
     pub fn is_recreation(&self) -> bool {
-        self.goal == Goal::Resize(Resized::Template)
+        self.steps()
+            .any(|step| matches!(step.effect, Effect::Resize(ResizeEffect::Recreate(RecreateStage::Replace, _))))
     }
 
     /// Creates an empty plan for the same database, with the same settings.

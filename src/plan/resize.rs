@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{ObjectRef, Permission, RequiredReads, Timeout};
+use super::{ObjectRef, Permission, Timeout};
 use crate::model::{ContainerName, PodName, WorkloadName};
 use crate::phrase::{list, quantity};
 
@@ -215,38 +215,5 @@ impl ResizeEffect {
         rules
             .flat_map(|(verbs, group, resource)| verbs.iter().map(|verb| Permission::new(verb, group, resource)))
             .collect()
-    }
-}
-
-/// A condition of a resize.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum ResizeCheck {
-    /// A PVC has the size of the plan, or its file system grows only at the next mount.
-    Expanded(ObjectRef),
-    /// The kubelet measures more than this many bytes in the file system of a PVC, or it grows only at the next mount.
-    FileSystemGrown(ObjectRef, u64),
-    /// The StatefulSet of the plan is not deleted.
-    NotDeleted,
-}
-
-impl ResizeCheck {
-    pub(super) fn required_reads(&self) -> RequiredReads {
-        let nothing = RequiredReads::default();
-        match self {
-            Self::Expanded(_) => RequiredReads { pods: true, claims: true, ..nothing },
-            Self::FileSystemGrown(..) => RequiredReads { everything: true, ..nothing },
-            Self::NotDeleted => nothing,
-        }
-    }
-}
-
-impl fmt::Display for ResizeCheck {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Expanded(claim) => write!(f, "pvc/{} is expanded", claim.name),
-            Self::FileSystemGrown(claim, _) => write!(f, "the file system of pvc/{} has grown", claim.name),
-            Self::NotDeleted => write!(f, "the StatefulSet is not deleted"),
-        }
     }
 }

@@ -1,11 +1,10 @@
 //! A rolling restart: several runs, each planned when the one before has finished.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ObjectRef, RequiredReads, StorageChange, Timeout, WorkloadRef};
+use super::{ObjectRef, StorageChange, Timeout};
 use crate::model::{PodName, WorkloadName};
 
 /// The pods that a `restart` or a `rollout` replaces. Each of its runs stores this, so `resume` can plan the remaining ones.
@@ -101,68 +100,4 @@ pub enum PlannedState {
     SteppingDown,
     /// It is not the primary, and the engine's steps that take it out of service are done.
     Drained,
-}
-
-/// A condition of a rolling restart.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
-pub enum RestartCheck {
-    /// It is safe to replace this pod. Evaluates all safety checks again.
-    Safe {
-        pod: ObjectRef,
-        /// The state of its member that the plan expects.
-        state: PlannedState,
-    },
-    /// This pod is terminating, or no longer exists.
-    Terminating(ObjectRef),
-    /// This pod is deleted already, or its deletion would change its revision or lose a PVC.
-    NothingToReplace(ObjectRef),
-    /// Another pod has replaced this one, and is ready with the same PVCs.
-    Replaced(ObjectRef),
-    /// A member has a role in its cluster, and has caught up.
-    Rejoined(PodName),
-    /// A StatefulSet has `OnDelete` with its own update strategy saved, or has that back.
-    Held {
-        set: WorkloadRef,
-        /// Whether it must be held.
-        held: bool,
-    },
-    /// The template of a StatefulSet has this revision.
-    Revision {
-        set: WorkloadRef,
-        /// The name of the `ControllerRevision`.
-        revision: String,
-    },
-    /// No pod of a StatefulSet has an old revision, so its controller replaces none.
-    Updated(WorkloadRef),
-}
-
-impl RestartCheck {
-    pub(super) fn required_reads(&self) -> RequiredReads {
-        let nothing = RequiredReads::default();
-        match self {
-            Self::Safe { .. } => RequiredReads { everything: true, ..nothing },
-            Self::Terminating(_) | Self::Updated(_) => RequiredReads { pods: true, ..nothing },
-            Self::NothingToReplace(_) => RequiredReads { pods: true, claims: true, ..nothing },
-            Self::Replaced(_) => RequiredReads { pods: true, claims: true, nodes: true, ..nothing },
-            Self::Rejoined(_) => RequiredReads { pods: true, members: true, ..nothing },
-            Self::Held { .. } | Self::Revision { .. } => nothing,
-        }
-    }
-}
-
-impl fmt::Display for RestartCheck {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Safe { pod, .. } => write!(f, "{} is safe to restart", pod.name),
-            Self::Terminating(pod) => write!(f, "pod/{} is terminating", pod.name),
-            Self::NothingToReplace(pod) => write!(f, "pod/{} is deleted, or a new one would differ", pod.name),
-            Self::Replaced(pod) => write!(f, "a new pod of {} is ready", pod.name),
-            Self::Rejoined(pod) => write!(f, "{pod} is in its cluster and in sync"),
-            Self::Held { set, held: true } => write!(f, "statefulset/{} has OnDelete", set.name),
-            Self::Held { set, held: false } => write!(f, "statefulset/{} has its own update strategy", set.name),
-            Self::Revision { set, revision } => write!(f, "statefulset/{} has revision {revision}", set.name),
-            Self::Updated(set) => write!(f, "all pods of statefulset/{} are updated", set.name),
-        }
-    }
 }

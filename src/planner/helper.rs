@@ -2,6 +2,7 @@
 
 use crate::engine::Rejoin;
 use crate::model::{ContainerName, PodName, helper_pod_name};
+use crate::plan::HelperIs;
 use crate::plan::{Check, Effect, HelperPod, ObjectRef, Step, Timeout, Undo};
 
 /// The timeout for the pod to stop.
@@ -26,13 +27,13 @@ pub(super) fn pod(member: &PodName, node: &ObjectRef, container: &ContainerName,
 }
 
 pub(super) fn run_step(pod: HelperPod, undo: Undo, timeout: Timeout) -> Step {
-    let ensures = vec![Check::HelperPodSucceeded { helper: pod.name.clone() }];
+    let ensures = vec![Check::Helper(pod.name.clone(), HelperIs::Successful)];
     Step { ensures, ..Step::idempotent(Effect::RunHelperPod(Box::new(pod)), undo, timeout) }
 }
 
 pub(super) fn delete_step(member: &PodName) -> Step {
     let helper = helper_pod_name(member);
-    let ensures = vec![Check::HelperPodGone { helper: helper.clone() }];
+    let ensures = vec![Check::Helper(helper.clone(), HelperIs::Deleted)];
     let undo = Undo::NotNeeded { why: "the helper pod is no longer needed".to_owned() };
     Step { ensures, ..Step::idempotent(Effect::DeleteHelperPod { helper, member: member.clone() }, undo, STOP_TIMEOUT) }
 }

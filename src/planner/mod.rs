@@ -9,15 +9,16 @@
 //!             migrate      the plan of a migration
 //!             restart      the order and the plans of a rolling restart
 //!             resize       the plans for larger volumes, another template, and CPU and memory
-//!             judge        whether a check holds
+//!             checks       whether a check holds
 //! Plan     -> verified     whether the operation was tested on a real cluster of the engine
 //!             scope        whether it changes only its own StatefulSet
 //! Run      -> undo         the plan that reverts a run
 //! ```
 
+mod checks;
 mod gitops;
 mod helper;
-mod judge;
+
 mod migrate;
 mod objections;
 mod promote;
@@ -30,7 +31,7 @@ mod stop;
 mod undo;
 mod verified;
 
-pub use judge::{current_pod, data_loss_probe, judge, possible_other_primary, writable_replica};
+pub use checks::{current_pod, data_loss_probe, judge, possible_other_primary, writable_replica};
 pub use migrate::{Migrate, Strategy, choose_volume, finish, migrate, migration_state};
 pub use promote::{AcceptedLoss, Candidate, Promote, candidates, measure_data_loss, promote, promoted_set, repair};
 pub use resize::{

@@ -1,10 +1,10 @@
 //! Checks that a plan changes only its own StatefulSet. Other users may be able to write journals (docs/security.md).
 
-use crate::engines;
+use super::promote::old_primary::SAFE_RESTART_ANNOTATION;
 use crate::analyze::{POD_NAME_LABEL, group_by_objects, is_primary_label, selects_labels};
+use crate::engines;
 use crate::model::{AddressList, Pod, PodName, Snapshot, Volume, Workload, helper_pod_name, is_name, parse_ordinal};
 use crate::plan::{Effect, EndpointTarget, ObjectRef, Plan, Relocation, RequiredReads, ResizeEffect};
-use super::promote::old_primary::SAFE_RESTART_ANNOTATION;
 
 /// Checks what needs no cluster: the plan has only known operations with valid arguments, and names only members of its StatefulSet.
 ///

@@ -2,11 +2,14 @@
 
 use jiff::Timestamp;
 
-use crate::engines;
-use crate::analyze::{Analysis, Criteria};
 use crate::analyze::facts::{Facts, Head, NodeIndex, PodState, Row};
+use crate::analyze::{Analysis, Criteria};
 use crate::engine::{Engine, ProbeAnswers, RemovalRequest};
-use crate::model::{Accepted, Claim, ClaimName, ContainerName, Finding, Known, Namespace, NodeName, Objection, Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource, Role, Snapshot, Topology, Uid, Volume, Workload, retained_for};
+use crate::engines;
+use crate::model::{
+    Accepted, Claim, ClaimName, ContainerName, Finding, Known, Namespace, NodeName, Objection, Pod, PodName,
+    ProbeOutput, RETAINED_LABEL, Resource, Role, Snapshot, Topology, Uid, Volume, Workload, retained_for,
+};
 use crate::plan::{FORMAT, Goal, ObjectRef, Plan, RunId, WorkloadRef};
 
 /// Additional time for the kubelet to stop a pod after its grace period, in seconds.

@@ -4,7 +4,10 @@ use jiff::Timestamp;
 
 use crate::model::{Objection, PodName, Rule, Snapshot, Verdict};
 use crate::phrase::kubectl;
-use crate::plan::{Check, Effect, EngineCheck, Goal, ObjectRef, Phase, Plan, Progress, RelocatedClaim, ResizeCheck, ResizeEffect, RestartCheck, Run, RunId, Stage, Step, Timeout, Undo, UndoRules, VolumeChoice, When};
+use crate::plan::{
+    Check, Effect, EngineCheck, Goal, MemberIs, ObjectRef, Phase, Plan, Progress, RelocatedClaim, ResizeEffect,
+    RolesHave, Run, RunId, SafeTo, SetHas, Stage, Step, Timeout, Undo, UndoRules, VolumeChoice, VolumeIs, When,
+};
 
 /// The minimum timeout of a step. A short timeout of the run may be why it stopped, and must not stop the undo as well.
 const MIN_STEP_TIMEOUT: Timeout = Timeout::seconds(10 * 60);
@@ -42,7 +45,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     }
     // An undo that cannot start the member is refused before it changes anything, so that `resume` remains possible.
     let kept =
-        steps.iter().flat_map(|step| &step.requires).find(|check| matches!(check, Check::ClaimsKept { .. })).cloned();
+        steps.iter().flat_map(|step| &step.requires).find(|check| matches!(check, Check::ClaimsKept(_))).cloned();
     if let Some(first) = steps.first_mut() {
         first.requires.extend(kept.filter(|kept| !first.requires.contains(kept)));
         if !run.is_unfinished() {
@@ -52,7 +55,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     }
     let last = run.undo_rules().find_map(|rules| rules.finally.as_deref());
     steps.extend(last.map(|step| Step { requires: guards().collect(), ..step.clone() }));
-    let roles_known = run.restored_primary().map(|pod| Check::OtherRolesKnown { pods: vec![pod.clone()] });
+    let roles_known = run.restored_primary().map(|pod| Check::Roles(RolesHave::NoUnknownExcept(vec![pod.clone()])));
     let plan = run.plan.sibling(id, Goal::Undo { of: run.plan.id.clone() });
     Plan { made_at: now, unverified: run.plan.unverified, notes, ..plan }
         .with_phases([Phase { holds_after_absence: Vec::from_iter(roles_known), ..Phase::of(steps) }])
@@ -89,7 +92,7 @@ pub fn lost_source(runs: &[&Run], member: &PodName, snapshot: &Snapshot) -> Opti
         .map(|(_, (_, one))| one)
         .filter(|one| one.member == *member && one.claims.iter().any(is_retained));
     let sources: Vec<_> = own.flat_map(|one| &one.sources).filter(|one| !is_relocated(one)).cloned().collect();
-    match super::scale::down::are_claims_kept(snapshot, &sources) {
+    match super::checks::are_claims_kept(snapshot, &sources) {
         Verdict::Holds => None,
         Verdict::Fails(Objection { measured: why, .. }) => Some(why),
     }
@@ -99,12 +102,17 @@ pub fn lost_source(runs: &[&Run], member: &PodName, snapshot: &Snapshot) -> Opti
 /// rebuilt member also that its old volume exists, that another member is the primary, and that it still replicates: it has no
 /// data of its own then.
 fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
-    let replicas = |check: &&Check| matches!(check, Check::Replicas { .. });
+    let replicas = |check: &&Check| matches!(check, Check::Set(SetHas::Replicas(_)));
     let replicas_unchanged = step.applied_when.check().filter(replicas);
     let also_guards_undo = |check: &&Check| {
         // A failover manager may start a failover of its own while the primary is fenced.
         matches!(check, Check::Engine(check) if check.code == EngineCheck::REPORTED_AS_PRIMARY)
-            || matches!(check, Check::VolumeKept { .. } | Check::OtherPrimary { .. } | Check::OtherCopies { .. })
+            || matches!(
+                check,
+                Check::Volume(_, VolumeIs::Kept)
+                    | Check::Roles(RolesHave::PrimaryOtherThan(_))
+                    | Check::Safe(SafeTo::Empty(_))
+            )
     };
     let kept = step.requires.iter().filter(also_guards_undo).cloned();
     let still_replicating = if when == When::Always { still_replicating(step) } else { Vec::new() };
@@ -112,13 +120,13 @@ fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
     {
         Some(Check::NewVolumesUnused(relocation.clone()))
     } else if let Effect::Resize(ResizeEffect::Recreate(..)) = &step.effect {
-        Some(Check::Resize(ResizeCheck::NotDeleted))
+        Some(Check::Set(SetHas::NoDeletion))
     } else {
         None
     };
     // The controller would replace the outdated pods at once, whatever their roles are.
     let updated = if let Effect::HoldRollout { set, held: true } = &step.effect {
-        Some(Check::Restart(RestartCheck::Updated(set.clone())))
+        Some(Check::Set(SetHas::UpdatedPods(set.clone())))
     } else {
         None
     };
@@ -134,7 +142,7 @@ fn claims_kept(run: &Run, step: &Step) -> Option<Check> {
         run.plan.steps().enumerate().any(|(index, step)| deletes(step) && run.progress(index) == Progress::Done)
     };
     let claims = || run.plan.claims.iter().filter(|claim| !is_deleted(claim)).cloned().collect();
-    matches!(step.effect, Effect::SetReplicas { from, to } if to < from).then(|| Check::ClaimsKept { claims: claims() })
+    matches!(step.effect, Effect::SetReplicas { from, to } if to < from).then(|| Check::ClaimsKept(claims()))
 }
 
 /// The checks that a rebuilt member replicates. They are repeated before every attempt, so they must end when the undo has evicted it.
@@ -143,8 +151,17 @@ fn still_replicating(step: &Step) -> Vec<Check> {
     let until_evicted = |check: &Check| {
         let check = Box::new(check.clone());
         match relocation.required_node() {
-            Some(node) => Some(Check::WhileOnNode { pod: relocation.member.clone(), node, check }),
-            None => Some(Check::WhileReleased { volume: relocation.claims.first()?.volume.clone(), check }),
+            Some(node) => Some(Check::Unless {
+                exception: Box::new(Check::Member(
+                    relocation.member.clone(),
+                    MemberIs::Evicted { node, stopped: false },
+                )),
+                check,
+            }),
+            None => Some(Check::Unless {
+                exception: Box::new(Check::Volume(relocation.claims.first()?.volume.clone(), VolumeIs::ReservedAgain)),
+                check,
+            }),
         }
     };
     step.ensures

@@ -10,6 +10,7 @@
 //! themselves.
 
 pub mod candidates;
+mod difference;
 pub mod event;
 mod flags;
 pub mod history;

@@ -3,10 +3,11 @@
 use itertools::Itertools;
 
 use super::Screen;
+use super::difference::{ChangeKind, differences};
 use super::paragraph::Paragraph;
 use super::style::{BAD, DIM, GOOD, HEADLINE, PLAIN, WARNING};
 use crate::phrase;
-use crate::plan::{ChangeKind, Effect, Goal, Plan, Progress, Run, RunStatus, Step, Undo, When, differences};
+use crate::plan::{Effect, Goal, Plan, Progress, Run, RunStatus, Step, Undo, When};
 
 /// Columns before the text of a step.
 const INDENT: usize = 6;
@@ -220,11 +221,12 @@ pub fn notes(notes: &[String], screen: &Screen) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::plan::SetHas;
     use crate::plan::{AppliedWhen, Check, Timeout};
 
     #[test]
     fn a_step_shows_its_checks_or_else_its_result_or_else_only_its_timeout() {
-        let done = Check::Replicas { are: 2 };
+        let done = Check::Set(SetHas::Replicas(2));
         let undo = Undo::NotNeeded { why: "a test".to_owned() };
         let mut step = Step::observed(Effect::SetReplicas { from: 3, to: 2 }, done, undo, Timeout::seconds(30));
         let first_line = |step: &Step| {
@@ -232,7 +234,7 @@ mod tests {
             draw_checks(&mut out, step, &Screen::PLAIN);
             out.lines().next().unwrap().trim().to_owned()
         };
-        step.ensures.push(Check::Ready { ordinals: 2 });
+        step.ensures.push(Check::Set(SetHas::ReadyPods(2)));
         assert_eq!(first_line(&step), "done when  spec.replicas is 2; 2 pods are ready (timeout 30s)");
         step.ensures.clear();
         assert_eq!(first_line(&step), "done when  spec.replicas is 2 (timeout 30s)");

@@ -1,14 +1,14 @@
 //! A rolling restart: its actions before the confirmation, and one line for each afterwards.
 
+use itertools::Itertools;
 use serde::Serialize;
 
-use crate::{engines, phrase};
-use crate::plan::{Check, Effect, Goal, JournalEvent, Plan, RestartCheck, Run};
 use super::Screen;
 use super::paragraph::Paragraph;
-use super::plan::{Detail, self};
+use super::plan::{self, Detail};
 use super::style::{DIM, HEADLINE, PLAIN};
-use itertools::Itertools;
+use crate::plan::{Check, Effect, Goal, JournalEvent, MemberIs, Plan, Run};
+use crate::{engines, phrase};
 
 /// The remaining actions of a rolling restart.
 #[derive(Serialize)]
@@ -89,7 +89,7 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
             let seconds = times.map_or(0, |(first, last)| last.at.duration_since(first.at).as_secs());
             let mut checks = plan.steps().flat_map(|step| &step.ensures);
             let state = match (
-                checks.any(|check| matches!(check, Check::Restart(RestartCheck::Rejoined(_)))),
+                checks.any(|check| matches!(check, Check::Member(_, MemberIs::Rejoined))),
                 engines::is_generic(&plan.engine),
             ) {
                 (false, _) => "not ready yet",

@@ -8,6 +8,9 @@ use kubectl_stateful::plan::{
 
 use crate::crashes::{End, FROM, annotate_step, plan, run_process, stored_run};
 use crate::support::simulation::{FakeCluster, Fault};
+use kubectl_stateful::plan::PodIs;
+use kubectl_stateful::plan::RolesHave;
+use kubectl_stateful::plan::SetHas;
 use kubectl_stateful::plan::{OnFailure, Phase};
 
 /// The operation that sends the first effect: the one before writes the journal.
@@ -37,7 +40,7 @@ async fn run_with_retry(cluster: &FakeCluster, step: Step, meanwhile: impl Fn())
 #[tokio::test(start_paused = true)]
 async fn requirements_are_checked_again_before_the_second_attempt() {
     let cluster = FakeCluster::new(FROM);
-    let step = Step { requires: vec![Check::Replicas { are: FROM }], ..annotate_step("a") };
+    let step = Step { requires: vec![Check::Set(SetHas::Replicas(FROM))], ..annotate_step("a") };
     let end = run_with_retry(&cluster, step.clone(), || cluster.scale_as_another_user(5)).await;
     assert!(
         matches!(end, End::Stopped(StopReason::Failed { ref why, .. }) if why.contains("replicas is 5, not 4")),
@@ -57,7 +60,7 @@ async fn nothing_is_sent_again_after_another_process_has_taken_over() {
 
 #[tokio::test(start_paused = true)]
 async fn an_effect_is_not_repeated_while_it_is_unknown_whether_it_was_applied() {
-    let gone = Check::PodGone { pod: ObjectRef { name: "web-9".to_owned(), uid: "gone".into() } };
+    let gone = Check::Pod(ObjectRef { name: "web-9".to_owned(), uid: "gone".into() }, PodIs::Deleted);
     let the_plan = plan_with(vec![Step { applied_when: AppliedWhen::Observed(gone), ..annotate_step("a") }]);
     let cluster = FakeCluster::new(FROM);
     let entry =
@@ -76,7 +79,7 @@ async fn an_effect_is_not_repeated_while_it_is_unknown_whether_it_was_applied() 
 
 #[tokio::test(start_paused = true)]
 async fn a_run_that_waits_for_a_node_after_its_purpose_is_reached_is_pending() {
-    let never = Check::Annotated { key: "node".to_owned(), value: "back".to_owned() };
+    let never = Check::Set(SetHas::Annotation { key: "node".to_owned(), value: "back".to_owned() });
     let late = Step { requires: vec![never], timeout: Timeout::seconds(60), ..annotate_step("b") };
     let cluster = FakeCluster::new(FROM);
     let the_plan = plan_pending_at(late);
@@ -102,7 +105,7 @@ async fn an_effect_that_spans_a_suspend_continues_only_with_the_lock_and_new_che
         let cluster = FakeCluster::new(FROM);
         cluster.suspend.set(Some(std::time::Duration::from_secs(3600)));
         cluster.is_taken_over.set(is_taken_over);
-        let step = Step { requires: vec![Check::Replicas { are: FROM }], ..annotate_step("a") };
+        let step = Step { requires: vec![Check::Set(SetHas::Replicas(FROM))], ..annotate_step("a") };
         let on_event = |event| {
             if matches!(event, Event::Retrying { .. }) {
                 cluster.scale_as_another_user(5);
@@ -115,8 +118,8 @@ async fn an_effect_that_spans_a_suspend_continues_only_with_the_lock_and_new_che
 
 #[tokio::test(start_paused = true)]
 async fn a_run_whose_new_primary_does_not_respond_is_not_pending() {
-    let never = Check::Annotated { key: "node".to_owned(), value: "back".to_owned() };
-    let requires = vec![never, Check::Primary { pod: "db-1".into() }];
+    let never = Check::Set(SetHas::Annotation { key: "node".to_owned(), value: "back".to_owned() });
+    let requires = vec![never, Check::Roles(RolesHave::Primary("db-1".into()))];
     let late = Step { requires, timeout: Timeout::seconds(60), ..annotate_step("b") };
     let the_plan = Plan { engine: "postgres".to_owned(), ..plan_pending_at(late) };
     let end = run_process(&FakeCluster::new(FROM), &the_plan, &Interrupt::default(), &|_| ()).await;

@@ -14,6 +14,7 @@ use kubectl_stateful::plan::{
 use kubectl_stateful::planner::{ScaleDown, Situation, scale_down, undo};
 
 use crate::support::simulation::{FakeCluster, FakeJournal, Fault};
+use kubectl_stateful::plan::SetHas;
 
 pub(crate) const FROM: u32 = 4;
 const TO: u32 = 2;
@@ -126,7 +127,7 @@ pub(crate) fn annotate_step(key: &str) -> Step {
         when: When::Always,
         requires: Vec::new(),
         effect: Effect::Annotate { key: key.clone(), value: value.clone() },
-        applied_when: AppliedWhen::Observed(Check::Annotated { key, value }),
+        applied_when: AppliedWhen::Observed(Check::Set(SetHas::Annotation { key, value })),
         ensures: Vec::new(),
         undo: Undo::NotNeeded { why: "it is a note".to_owned() },
         timeout: Timeout::seconds(60),

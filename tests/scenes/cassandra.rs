@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::recorded;
 use crate::exec::{fails, prints};
+use crate::recorded;
 use crate::scene::{Scene, steps_of};
 
 /// Returns a section of a recording; each starts with `== NAME`.

@@ -1,7 +1,7 @@
 //! CockroachDB in several namespaces with pods of the same name.
 
-use crate::recorded;
 use crate::exec::{prints, sections};
+use crate::recorded;
 use crate::scene::{Scene, steps_of};
 
 /// The node list of three regions with three nodes each. Every region has its own namespace with `statefulset/cockroachdb`.

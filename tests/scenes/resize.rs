@@ -368,4 +368,3 @@ fn resumed_snapshots_are_not_reported_as_the_whole_change() {
     }
     assert!(scene.run(&["resume", "q", "--yes"]).expect_exit(5).contains("has not started"));
 }
-

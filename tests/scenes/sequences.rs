@@ -15,7 +15,10 @@ fn two_databases() -> Scene {
     let scene = Scene::in_namespace("shop");
     scene.add_stateful_set("a", "busybox:1.37", 1);
     scene.add_stateful_set("b", "busybox:1.37", 1);
-    scene.cluster(|cluster| cluster.make_node("node-2"));
+    scene.cluster(|cluster| {
+        cluster.make_node("node-2");
+        cluster.has_scheduler = true;
+    });
     scene
 }
 
@@ -35,9 +38,7 @@ fn resume_moves_the_remaining_members_off_a_node() {
     // A member that returns to the node later is not part of that command.
     scene.patch("pods/b-0", json!({"spec": {"nodeName": "node-1"}}));
     for set in ["a", "b"] {
-        assert!(
-            scene.run(&[&["resume", set], &CONFIRMED[..]].concat()).expect_exit(0).contains("nothing left to do")
-        );
+        assert!(scene.run(&[&["resume", set], &CONFIRMED[..]].concat()).expect_exit(0).contains("nothing left to do"));
     }
 }
 

@@ -1,7 +1,7 @@
 //! YugabyteDB in several namespaces with pods of the same name.
 
-use crate::recorded;
 use crate::exec::{prints, sections};
+use crate::recorded;
 use crate::scene::{Scene, steps_of};
 
 const ZONES: [&str; 3] = ["yb-demo-us-central1-a", "yb-demo-us-central1-b", "yb-demo-us-central1-c"];

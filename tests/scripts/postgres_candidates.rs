@@ -96,5 +96,8 @@ fn a_failover_from_a_primary_that_still_streams_is_refused() {
     let set = start_with_data();
     set.pods[0].sh("kill -STOP $(cat /server)");
     let objections = set.promotion(0, 1, set.failed_primary(0), SwitchoverPath::Auto).objections;
-    assert!(objections.iter().any(|objection| objection.rule.allow() == Some(Allow::DataLoss)), "{objections:?}");
+    assert!(
+        objections.iter().any(|objection| objection.rule.allow() == Some(kubectl_stateful::model::Allow::DataLoss)),
+        "{objections:?}"
+    );
 }

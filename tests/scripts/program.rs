@@ -13,6 +13,7 @@ use kubectl_stateful::plan::{Check, Effect, HELPER_INPUT, ObjectRef, Operation, 
 
 use super::node::{COMMAND_TIMEOUT_SECONDS, Pod};
 use super::set::{StatefulSet, TIMEOUT, eventually};
+use kubectl_stateful::plan::RouteIs;
 
 /// Timeout of a probe, in seconds.
 const PROBE_TIMEOUT_SECONDS: u32 = 5;
@@ -121,7 +122,7 @@ impl StatefulSet {
         OldPrimary::Failed(failed)
     }
 
-    /// Waits until the switchover from the first member to the second is refused with an objection that has this code or override. Returns its reason.
+    /// Waits until the switchover from the first member to the second is refused with an objection that has this code. Returns its reason.
     #[track_caller]
     pub(crate) fn refusal(&self, word: &str) -> String {
         eventually("a refusal", || {
@@ -213,7 +214,7 @@ impl StatefulSet {
     pub(crate) fn wait_for_checks(&self, checks: &[Check]) {
         // There are no Services.
         let checks: Vec<Check> =
-            checks.iter().filter(|check| !matches!(check, Check::NoWritesRouted { .. })).cloned().collect();
+            checks.iter().filter(|check| !matches!(check, Check::Route(RouteIs::Avoiding(_)))).cloned().collect();
         assert!(checks.iter().all(|check| matches!(check, Check::Engine(_))), "not only of the engine: {checks:?}");
         if !checks.is_empty() {
             eventually("checks that hold", || {
@@ -280,7 +281,12 @@ impl StatefulSet {
         let Removal { objections, before, after, .. } =
             self.with_answers(|answers| self.engine.removal(answers, &request));
         // Three pods leave two sentinels, which needs an override.
-        assert!(objections.iter().all(|objection| objection.rule.allow() == Some(Allow::Redundancy)), "{objections:?}");
+        assert!(
+            objections
+                .iter()
+                .all(|objection| objection.rule.allow() == Some(kubectl_stateful::model::Allow::Redundancy)),
+            "{objections:?}"
+        );
         self.run_steps(&before);
         self.delete_last_pod();
         self.run_steps(&after);

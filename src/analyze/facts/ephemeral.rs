@@ -1,8 +1,8 @@
 //! Databases whose data is not on a PVC.
 
+use super::context::SetContext;
 use crate::engines;
 use crate::model::{ContainerSpec, EphemeralKind, Recognised, Resource, Topology};
-use super::context::SetContext;
 
 /// Images of databases, by the last part of their repository.
 const DATABASE_IMAGES: &[&str] = &[

@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use crate::engines;
-use crate::analyze::{Criteria, POD_NAME_LABEL};
-use crate::model::{DATABASE_ANNOTATION, Database, Pod, Role, Service, Snapshot, Topology, Uid, Workload};
-use super::members;
 use super::context::DatabaseContext;
 use super::index::{Index, selects_labels};
+use super::members;
+use crate::analyze::{Criteria, POD_NAME_LABEL};
+use crate::engines;
+use crate::model::{DATABASE_ANNOTATION, Database, Pod, Role, Service, Snapshot, Topology, Uid, Workload};
 
 /// Labels with which an operator names a cluster that has several owners, one for each datacenter.
 const CLUSTER_LABELS: &[&str] = &["cassandra.datastax.com/cluster"];

@@ -1,10 +1,10 @@
 //! Reads the members' probe output with their engine.
 
-use crate::engines;
+use super::context::DatabaseContext;
 use crate::analyze::Criteria;
 use crate::engine::Engine;
+use crate::engines;
 use crate::model::{Known, Member, Obstacle, ProbeOutput, Recognised, Resource, Topology};
-use super::context::DatabaseContext;
 
 pub(crate) fn read(database: &DatabaseContext<'_>, criteria: &Criteria) -> (Recognised, Topology) {
     let context = database.first();

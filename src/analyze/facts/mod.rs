@@ -22,7 +22,10 @@ pub use reach::{NodeIndex, Reach};
 
 use serde::Serialize;
 
-use crate::model::{ClaimName, Database, Finding, Known, Lag, Namespace, NodeName, Objection, PodName, Recognised, Role, Sessions, Subject, SyncRule, SyncState, Uid, VolumeName, WorkloadName};
+use crate::model::{
+    ClaimName, Database, Finding, Known, Lag, Namespace, NodeName, Objection, PodName, Recognised, Role, Sessions,
+    Subject, SyncRule, SyncState, Uid, VolumeName, WorkloadName,
+};
 
 /// What the analysis has found out about one StatefulSet.
 #[derive(Clone, Debug, PartialEq, Eq)]

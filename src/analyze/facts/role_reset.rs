@@ -1,12 +1,12 @@
 //! Pod templates that may undo a change of the primary when a member restarts.
 
-use crate::engines;
-use crate::analyze::{is_primary_label, is_replica_label};
-use crate::engine::{Engine, ProbeAnswers};
-use crate::model::{Authority, Member, Role, RoleVariable, Topology, Workload};
-use crate::phrase::list;
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::leadership::is_receiving;
+use crate::analyze::{is_primary_label, is_replica_label};
+use crate::engine::{Engine, ProbeAnswers};
+use crate::engines;
+use crate::model::{Authority, Member, Role, RoleVariable, Topology, Workload};
+use crate::phrase::list;
 
 /// Returns why a new pod may accept writes, although the member of `ordinal` does not.
 pub(crate) fn risk(

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::index::selects_labels;
-use crate::model::{AddressList, Endpoint, Known, Pod, Resource, Service, Snapshot, Workload};
 use crate::model::WRITES_ANNOTATION;
+use crate::model::{AddressList, Endpoint, Known, Pod, Resource, Service, Snapshot, Workload};
 
 /// The label by which a Service can select a single pod.
 pub(crate) const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
@@ -152,4 +152,3 @@ pub(crate) fn is_role_key(key: &str) -> bool {
     let last = key.rsplit('/').next().unwrap_or_default();
     last == "role" || last == "component" || last.ends_with("-role")
 }
-

@@ -2,13 +2,13 @@
 //!
 //! All reasons against it are collected. Unknown facts count as unsafe, but are reported apart: [`Safe::Unknown`].
 
-use crate::{engine, engines, phrase};
-use crate::model::{Code, Known, Member, Needs, Objection, PodManagement, Resource, Role, Rule, Topology};
-use crate::model::ObjectionKind::{Permanent, Unknowable};
-use super::{PodState, Rollout, Safe, revisions, role_reset};
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::leadership::{Leadership, ReplicationState};
-use super::reach::{NodeAccess, self};
+use super::reach::{self, NodeAccess};
+use super::{PodState, Rollout, Safe, revisions, role_reset};
+use crate::model::ObjectionKind::{Permanent, Unknowable};
+use crate::model::{Code, Known, Member, Needs, Objection, PodManagement, Resource, Role, Rule, Topology};
+use crate::{engine, engines, phrase};
 
 /// The inputs of the safety checks.
 pub(crate) struct SafetyCheck<'s, 'a> {

@@ -6,13 +6,16 @@ use itertools::Itertools;
 use serde::Deserialize;
 use strum::VariantArray;
 
-use crate::{engines, phrase};
-use crate::analyze::facts::{revisions, role_reset, state};
-use crate::analyze::facts::context::{ClaimContext, DatabaseContext, OrdinalContext, SetContext};
-use crate::analyze::facts::leadership::is_receiving;
-use crate::model::{Call, Change, Code, Command, Finding, Form, Known, NodeName, PodManagement, PodName, Remedy, Request, Role, Severity, Subject, Topology, Variant, Verb};
 use super::storage::claims;
 use super::workload::nodes;
+use crate::analyze::facts::context::{ClaimContext, DatabaseContext, OrdinalContext, SetContext};
+use crate::analyze::facts::leadership::is_receiving;
+use crate::analyze::facts::{revisions, role_reset, state};
+use crate::model::{
+    Call, Change, Code, Command, Finding, Form, Known, NodeName, PodManagement, PodName, Remedy, Request, Role,
+    Severity, Subject, Topology, Variant, Verb,
+};
+use crate::{engines, phrase};
 
 /// Findings whose remedies start a member with the data that it had when it went down.
 const KEEP_MEMBER_DOWN: [Code; 8] = [
@@ -286,7 +289,8 @@ impl<'s, 'a> Surroundings<'s, 'a> {
     /// With a local volume, even a refusal of `rebuild` is useful: it names the engine's own way.
     fn may_rebuild(&self) -> bool {
         self.ordinal.is_some_and(|ordinal| {
-            self.has_other_copy(ordinal) && engines::by_name(self.engine).is_some_and(crate::engine::Engine::is_rebuild_verified)
+            self.has_other_copy(ordinal)
+                && engines::by_name(self.engine).is_some_and(crate::engine::Engine::is_rebuild_verified)
                 || ordinal.pinned_to().is_some()
         })
     }

@@ -1,8 +1,8 @@
 //! Objects that could not be read, and the checks that are skipped without them.
 
-use crate::engines;
 use crate::analyze::facts::PodState;
 use crate::analyze::facts::context::{OrdinalContext, SetContext};
+use crate::engines;
 use crate::model::{Code, Finding, Gap, Node, Recognised, Resource, Severity, Subject};
 
 /// One finding for each reason. Objects that were deliberately not requested are not reported.

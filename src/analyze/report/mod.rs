@@ -6,9 +6,9 @@ use std::borrow::Cow;
 
 use serde::Serialize;
 
+use super::facts::{Facts, Head, OrphanedClaim, Row};
 use crate::engines;
 use crate::model::{Code, Command, Finding, FindingRef, Form, Remedy, Severity, Subject, Wording, WorkloadName};
-use super::facts::{Facts, Head, OrphanedClaim, Row};
 
 /// Everything that `status` shows about one StatefulSet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -68,7 +68,8 @@ impl Report {
         if ready != replicas || verdict.alarm.is_some() {
             return Some(verdict.with_alarm(&format!("{ready}/{replicas} ready")));
         }
-        let unmeasured = self.rows.iter().find(|row| !engines::is_generic(&engine.engine) && row.role.value().is_none())?;
+        let unmeasured =
+            self.rows.iter().find(|row| !engines::is_generic(&engine.engine) && row.role.value().is_none())?;
         Some(format!("the role of {} is unknown", unmeasured.pod))
     }
 

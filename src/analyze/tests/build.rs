@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::analyze::{AnalysedDatabase, Criteria, DEFAULT_MAX_LAG_BYTES, analyse};
-use crate::analyze::facts::{Facts, Row, Safe};
 use crate::analyze::facts::context::DatabaseContext;
 use crate::analyze::facts::index::Index;
+use crate::analyze::facts::{Facts, Row, Safe};
 use crate::analyze::report::{MergedFinding, Report};
+use crate::analyze::{AnalysedDatabase, Criteria, DEFAULT_MAX_LAG_BYTES, analyse};
 use crate::model::*;
 
 pub(crate) const GIB: u64 = 1 << 30;

@@ -1,12 +1,10 @@
-
-
 use std::collections::BTreeSet;
 
-use crate::analyze::{Analysis, Criteria, DEFAULT_MAX_LAG_BYTES, analyze};
+use super::build::*;
 use crate::analyze::report::Report;
+use crate::analyze::{Analysis, Criteria, DEFAULT_MAX_LAG_BYTES, analyze};
 use crate::engines::ENGINE_ANNOTATION;
 use crate::model::{Code, Finding, Known, PodName, Resource, Sessions, Snapshot};
-use super::build::*;
 
 fn criteria() -> Criteria {
     Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: None }

@@ -52,6 +52,8 @@ const CONTAINER_STOPPED: [&str; 4] = [
 #[derive(Debug, thiserror::Error, strum::IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
 enum ExecError {
+    #[error("{}", Obstacle::Forbidden)]
+    Forbidden,
     /// It was not started, and would be refused again.
     #[error("{0}")]
     Refused(String),
@@ -61,6 +63,15 @@ enum ExecError {
     /// It is unknown whether it was started, and what it has done.
     #[error("{0}")]
     Lost(String),
+}
+
+impl ExecError {
+    fn into_answer(self) -> Result<Answer, Obstacle> {
+        match self {
+            Self::Forbidden => Err(Obstacle::Forbidden),
+            Self::Refused(why) | Self::NotStarted(why) | Self::Lost(why) => Ok(Answer::Failed(why)),
+        }
+    }
 }
 
 /// A command, and where it runs.
@@ -115,13 +126,24 @@ impl Cluster {
     /// Runs a probe in a pod and returns its output, or a failure after `timeout`. The probe ends soon after that: nothing else would end it,
     /// and every probe of a server that hangs would leave one more process.
     pub(crate) async fn exec(&self, namespace: &Namespace, pod: &PodName, probe: &Probe, timeout: Duration) -> Answer {
+        self.probe(namespace, pod, probe, timeout).await.unwrap_or_else(Answer::from)
+    }
+
+    /// Like [`Self::exec`], but a missing permission is an obstacle, and no failure of the probe.
+    pub(crate) async fn probe(
+        &self,
+        namespace: &Namespace,
+        pod: &PodName,
+        probe: &Probe,
+        timeout: Duration,
+    ) -> Result<Answer, Obstacle> {
         let _pending = self.pending.register(pod.to_string());
         let command = Command::probe(namespace, pod, probe);
         let run = async {
             let running = self.start(&command, Some(timeout), false).await?;
             running.wait_with_output(async { Input::KeepOpen(b"") }, |_| ()).await
         };
-        command.within(timeout, run).await.unwrap_or_else(|error| Answer::Failed(error.to_string()))
+        command.within(timeout, run).await.or_else(ExecError::into_answer)
     }
 
     /// Runs a command with `text` on its standard input, which stays open, and returns its output, or a failure after `timeout`.
@@ -330,7 +352,7 @@ fn ready_signal() -> (impl FnMut(&str), oneshot::Receiver<Stopwatch>) {
 fn outcome(argv: &[String], result: Result<Answer, ExecError>) -> Outcome {
     match result {
         Ok(answer) => Outcome::of(argv, answer),
-        Err(ExecError::Refused(why)) => Outcome::Failed(why),
+        Err(error @ (ExecError::Forbidden | ExecError::Refused(_))) => Outcome::Failed(error.to_string()),
         Err(ExecError::NotStarted(why)) => Outcome::Again(why),
         Err(ExecError::Lost(why)) => Outcome::Unknown(why),
     }
@@ -408,7 +430,7 @@ fn to_exec_error(error: &kube::Error, server: &str) -> ExecError {
     use http::StatusCode;
     use kube::client::UpgradeConnectionError;
     let classify = |code: StatusCode, why: String| match code {
-        StatusCode::FORBIDDEN => ExecError::Refused(Obstacle::FORBIDDEN.to_owned()),
+        StatusCode::FORBIDDEN => ExecError::Forbidden,
         code if code.is_client_error() => ExecError::NotStarted(why),
         _ => ExecError::Lost(why),
     };

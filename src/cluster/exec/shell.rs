@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
 use super::{Command, ExecError, exit_code, read_lines, seconds_in_container};
 use crate::cluster::{Cluster, Stopwatch};
-use crate::model::{Answer, Pod, Probe, Script, Uid};
+use crate::model::{Answer, Obstacle, Pod, Probe, Script, Uid};
 
 /// How long a shell waits for the next request. It must end by itself, because this machine may vanish without closing the connection.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -95,10 +95,15 @@ fn delimited_answer(stdout: &str, stderr: &str, delimiter: &str) -> Option<Answe
 }
 
 impl Cluster {
-    /// Like [`Self::exec`], for a probe that will be repeated soon: its shell keeps running in the container. Every call runs the probe again.
-    pub(crate) async fn exec_repeatedly(&self, pod: &Pod, probe: &Probe, timeout: Duration) -> Answer {
+    /// Like [`Self::probe`], for a probe that will be repeated soon: its shell keeps running in the container. Every call runs the probe again.
+    pub(crate) async fn exec_repeatedly(
+        &self,
+        pod: &Pod,
+        probe: &Probe,
+        timeout: Duration,
+    ) -> Result<Answer, Obstacle> {
         let Some(script) = Script::of(&probe.argv) else {
-            return self.exec(&pod.meta.namespace, &pod.name(), probe, timeout).await;
+            return self.probe(&pod.meta.namespace, &pod.name(), probe, timeout).await;
         };
         let _pending = self.pending.register(pod.meta.name.clone());
         let command = Command::probe(&pod.meta.namespace, &pod.name(), probe);
@@ -116,7 +121,7 @@ impl Cluster {
             }
             Ok(answer)
         };
-        command.within(timeout, run).await.unwrap_or_else(|error| Answer::Failed(error.to_string()))
+        command.within(timeout, run).await.or_else(ExecError::into_answer)
     }
 
     async fn start_shell(&self, pod: &Pod, probe: &Probe, timeout: Duration) -> Result<Shell, ExecError> {

@@ -177,8 +177,8 @@ async fn a_shell_is_used_again_unless_it_has_ended_or_hung_or_its_pod_was_replac
         |shell: u8, exit_code| Answer::Ended { exit_code, stdout: format!("shell {shell}"), stderr: String::new() };
     let hung = Answer::Failed("no response within 2s".to_owned());
     for expected in [from(1, 0), from(1, 1), from(2, 0), from(2, 1), hung, from(3, 0)] {
-        assert_eq!(cluster.exec_repeatedly(&pod, &probe, Duration::from_secs(2)).await, expected);
+        assert_eq!(cluster.exec_repeatedly(&pod, &probe, Duration::from_secs(2)).await.unwrap(), expected);
     }
     pod.meta.uid = "new".into();
-    assert_eq!(cluster.exec_repeatedly(&pod, &probe, Duration::from_secs(2)).await, from(4, 0));
+    assert_eq!(cluster.exec_repeatedly(&pod, &probe, Duration::from_secs(2)).await.unwrap(), from(4, 0));
 }

@@ -9,29 +9,33 @@ mod snapshots;
 mod storage;
 mod trust;
 
-use std::io;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::io;
 use std::time::Duration;
 
 use itertools::Itertools;
 use tokio::time::Instant;
 
-use crate::{phrase, planner};
+use self::recovery::should_roll_back;
+pub(super) use self::rolling::Rolling;
+pub(super) use self::sequence::{Next, Runs, unless_interrupted};
+use super::Context;
+use super::journal_args::{
+    JournalArgs, LOCAL_HINT, journal_failure, resume_hint, warn_unreadable_journals, with_recovery_hints,
+};
 use crate::cluster::{Cluster, RequestMode, parse_duration};
-use crate::execute::{ExecutionOptions, ExecutionTarget, Interrupt, LiveCluster, SendError, StopReason, execute};
 use crate::execute::effects::is_allowed;
+use crate::execute::{ExecutionOptions, ExecutionTarget, Interrupt, LiveCluster, SendError, StopReason, execute};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals, RunJournal};
 use crate::model::{Accepted, Namespace, Objection, Overrides};
-use crate::plan::{Approved, Confirmation, Consent, Effect, Event, Permission, Plan, RequiredReads, RunId, Step, Timeout, WorkloadRef};
+use crate::plan::{
+    Approved, Confirmation, Consent, Effect, Event, Permission, Plan, RequiredReads, RunId, Step, Timeout, WorkloadRef,
+};
 use crate::ui::Written;
 use crate::view::{Screen, json, plan};
-use self::recovery::should_roll_back;
-use super::Context;
-use super::journal_args::{JournalArgs, LOCAL_HINT, journal_failure, resume_hint, warn_unreadable_journals, with_recovery_hints};
-pub(super) use self::rolling::Rolling;
-pub(super) use self::sequence::{Next, Runs, unless_interrupted};
+use crate::{phrase, planner};
 
 /// The hint for a missing permission.
 pub(super) const RBAC_HINT: &str = "docs/rbac.md lists the permissions for this command";

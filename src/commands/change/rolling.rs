@@ -192,6 +192,22 @@ impl Rolling<'_> {
             set.database_display(),
             set.meta.namespace,
         );
+        Ok(Outline {
+            headline,
+            findings,
+            accepted: accepted
+                .iter()
+                .chain(shown.iter().flat_map(|action| &action.plan).flat_map(|plan| &plan.accepted))
+                .unique()
+                .cloned()
+                .collect(),
+            actions: shown,
+            notes: self.notes(snapshot, actions, members)?,
+        })
+    }
+
+    fn notes(&self, snapshot: &Snapshot, actions: &[Action], members: usize) -> Result<Vec<String>, Failure> {
+        let kind = self.restart.rolling.kind;
         let situation = self.input.situation(snapshot, self.criteria)?;
         let order = if situation.is_ready() { "" } else { "pods that are down are replaced first; then " };
         let notes = [
@@ -204,18 +220,7 @@ impl Rolling<'_> {
                 .then(|| "the file systems have not grown while they are mounted".to_owned()),
             (kind == RestartKind::Canary).then(|| "other pods keep their revision until the next `rollout`".to_owned()),
         ];
-        Ok(Outline {
-            headline,
-            findings,
-            accepted: accepted
-                .iter()
-                .chain(shown.iter().flat_map(|action| &action.plan).flat_map(|plan| &plan.accepted))
-                .unique()
-                .cloned()
-                .collect(),
-            actions: shown,
-            notes: notes.into_iter().flatten().chain(self.storage_notes(snapshot)?).collect(),
-        })
+        Ok(notes.into_iter().flatten().chain(self.storage_notes(snapshot)?).collect())
     }
 
     fn in_place_note(&self, situation: &Situation<'_>, action: &Action) -> Option<String> {

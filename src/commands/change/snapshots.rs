@@ -2,12 +2,12 @@
 
 use jiff::SignedDuration;
 
+use super::{Change, run_id};
 use crate::execute::effects::volume_snapshots;
 use crate::failure::Failure;
 use crate::model::HELPER_LABEL;
 use crate::phrase::kubectl;
 use crate::plan::{Effect, Goal, Phase, Plan, Step, Timeout, Undo};
-use super::{Change, run_id};
 
 /// The first snapshot of a cloud disk copies all its data.
 const TIMEOUT: Timeout = Timeout::seconds(6 * 60 * 60);

@@ -91,11 +91,11 @@ impl<'a> Migrations<'a> {
                 .ui
                 .status(&format!("{pod} is the primary. Two plans follow: switchover to {successor}, then {goal}"));
             // Only a switchover that has run lets the migration be planned.
-            let tasks = [Task::Switchover(successor), Task::Migration]
+            let queue = [Task::Switchover(successor), Task::Migration]
                 .into_iter()
                 .take(1 + usize::from(self.change.applies_changes()));
-            let tasks = tasks.map(|task| (pod.clone(), task)).collect();
-            return self.change.drive(&mut Tasks { migrations: self, set, tasks }, journals, interrupt).await;
+            let queue = queue.map(|task| (pod.clone(), task)).collect();
+            return self.change.drive(&mut Tasks { migrations: self, set, queue }, journals, interrupt).await;
         }
         member.run(set).await
     }
@@ -114,8 +114,8 @@ impl<'a> Migrations<'a> {
             return Err(Failure::refused(format!("no old volume of {} was found", set.display())));
         }
         context.ui.print_stderr(&format!("each of these members has its own plan: {}\n", list(&pods)));
-        let tasks = pods.into_iter().map(|pod| (pod, Task::Cleanup)).collect();
-        self.change.drive(&mut Tasks { migrations: self, set, tasks }, &mut self.journals(set).await, interrupt).await
+        let queue = pods.into_iter().map(|pod| (pod, Task::Cleanup)).collect();
+        self.change.drive(&mut Tasks { migrations: self, set, queue }, &mut self.journals(set).await, interrupt).await
     }
 }
 
@@ -130,20 +130,20 @@ enum Task {
 struct Tasks<'a> {
     migrations: &'a Migrations<'a>,
     set: &'a Workload,
-    tasks: VecDeque<(PodName, Task)>,
+    queue: VecDeque<(PodName, Task)>,
 }
 
 impl Runs for Tasks<'_> {
     async fn next(&mut self, journals: &mut Journals<'_>, interrupt: &Interrupt) -> Result<Next, Failure> {
         let input = &self.migrations.input(self.set);
-        while let Some((pod, task)) = self.tasks.pop_front() {
+        while let Some((pod, task)) = self.queue.pop_front() {
             let member = self.migrations.member(input, &pod);
             let part_of = match task {
                 Task::Switchover(_) => {
                     Some(Sequence::Migration { pod: pod.clone(), options: self.migrations.options() })
                 }
                 Task::Migration => None,
-                Task::Cleanup => (!self.tasks.is_empty()).then_some(Sequence::Cleanup),
+                Task::Cleanup => (!self.queue.is_empty()).then_some(Sequence::Cleanup),
             };
             let plan = async || match &task {
                 Task::Switchover(to) => member.plan_switchover(member.read().await?, to).await,

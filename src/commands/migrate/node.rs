@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use super::{Member, Migrations};
 use crate::analyze::facts::{NodeIndex, Reach};
 use crate::cluster::Scope;
 use crate::collect::{Keep, ReadRequest, read_cluster};
@@ -15,7 +16,6 @@ use crate::phrase::{count, kubectl, list};
 use crate::plan::{Consent, Effect, Evacuation, Goal, Plan, Sequence};
 use crate::planner::Migrate;
 use crate::view::restart::{Action, Outline};
-use super::{Member, Migrations};
 
 /// How long a member that was in the plan may be refused: PDBs and replicas need a moment after the one before.
 const SETTLE_TIME: Duration = Duration::from_secs(60);

@@ -7,11 +7,14 @@ mod removal;
 
 pub(crate) use removal::VoterRemoval;
 
-use crate::model::{Code, CopyState, Finding, Known, Member, Objection, Part, PartCopy, Pod, PodName, Role, Rule, Severity, Topology, Workload};
-use crate::phrase::{count, list};
 use super::RemovalRequest;
 use super::removal::{last_pod, other_cluster};
 use super::shortage::{check_quorum, check_remaining_voters};
+use crate::model::{
+    Code, CopyState, Finding, Known, Member, Objection, Part, PartCopy, Pod, PodName, Role, Rule, Severity, Topology,
+    Workload,
+};
+use crate::phrase::{count, list};
 
 /// Whether `part` of the voters are a majority.
 pub(crate) fn is_majority(part: usize, voters: usize) -> bool {

@@ -1,11 +1,11 @@
 //! Findings from the ring: members that are down or changing, schema, replication.
 
-use crate::engine::addition::restarting_non_members;
-use crate::model::{Code, Finding, Known, Severity, Workload};
-use crate::phrase::{agree, few};
 use super::description::Replication;
 use super::ring::{Liveness, Phase};
 use super::topology::{ProbedPod, ProbedPods, RingMember, RingView};
+use crate::engine::addition::restarting_non_members;
+use crate::model::{Code, Finding, Known, Severity, Workload};
+use crate::phrase::{agree, few};
 
 /// Returns all findings of the ring.
 pub(super) fn collect(workload: &Workload, probed_pods: &ProbedPods<'_>, view: &RingView<'_>) -> Vec<Finding> {

@@ -6,6 +6,7 @@ use crate::engines::tests::{
     shown_states, without_pod,
 };
 use crate::model::{Code, ContainerSpec, Known, Pod, ProbeOutput, Role, Severity, Topology, Verdict, Workload};
+use crate::plan::SafeTo;
 use crate::plan::{Check, Effect, EngineCheck, Step, Undo};
 
 fn pods() -> [Pod; 3] {
@@ -434,7 +435,7 @@ fn a_removal_checks_the_pod_of_a_node_with_another_name() {
     let outputs = ["os-1", "os-2", "os-3"]
         .map(|pod| probe_stdout(pod, "elasticsearch", &text("healthy", pod).replace("os-3", "third")));
     let removal = removal(&ENGINE, &pods(), &outputs, "os-3", &["os-1", "os-2"]);
-    assert_eq!(removal.before[0].requires, [Check::SafeToRemove { pod: "os-3".into() }]);
+    assert_eq!(removal.before[0].requires, [Check::Safe(SafeTo::Remove("os-3".into()))]);
 }
 
 #[cfg(target_os = "linux")]

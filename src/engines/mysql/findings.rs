@@ -1,13 +1,13 @@
 //! Findings specific to MySQL and MariaDB.
 
-use crate::model::{Code, Finding, PodName, Role, Severity};
-use super::semi_sync;
 use super::channel::Channel;
 use super::completeness::{missing_history, skipped};
 use super::history::Gtids;
 use super::probed_pod::{ProbedPod, ProbedPods, source};
+use super::semi_sync;
 use super::server::Server;
 use super::topology::{main_channel, role};
+use crate::model::{Code, Finding, PodName, Role, Severity};
 
 /// Returns the findings of servers that use asynchronous or semi-synchronous replication.
 pub(super) fn replication_findings(probed_pods: &ProbedPods<'_>, primary: Option<&Server>) -> Vec<Finding> {

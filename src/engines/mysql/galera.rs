@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::engine::answer::one_line;
-use crate::model::{Authority, Code, Finding, Known, Member, Objection, Role, Rule, Severity, Topology, Variant, Workload};
-use crate::phrase::few;
 use super::findings;
 use super::probed_pod::{ProbedPod, ProbedPods, version};
 use super::server::Server;
+use crate::engine::answer::one_line;
+use crate::model::{
+    Authority, Code, Finding, Known, Member, Objection, Role, Rule, Severity, Topology, Variant, Workload,
+};
+use crate::phrase::few;
 
 /// `wsrep_local_state_comment` of a member that is in sync and not a donor.
 pub(super) const SYNCED: &str = "Synced";

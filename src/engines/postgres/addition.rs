@@ -7,6 +7,8 @@ use crate::engine::{
     Addition, AdditionRequest, MemberServer, OldVolume, ProbeAnswers, Rebuild, RebuildRequest, Rejoin,
 };
 use crate::model::{Objection, PodName, Role, Rule, Topology, Uid};
+use crate::plan::RolesHave;
+use crate::plan::SetHas;
 use crate::plan::{AppliedWhen, Check, ObjectRef, Step, Undo, When};
 
 /// Plans the addition of a standby.
@@ -43,7 +45,7 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
     addition.after.push(Step {
         // Without another standby as an example, it might stream without the new slot.
         when: if standbys.is_empty() { When::Always } else { When::UnlessApplied },
-        requires: vec![Check::Ready { ordinals }, Check::Primary { pod: primary.name() }],
+        requires: vec![Check::Set(SetHas::ReadyPods(ordinals)), Check::Roles(RolesHave::Primary(primary.name()))],
         applied_when: AppliedWhen::Observed(streams_from(name.as_str(), &primary.pod.name)),
         ..replicate_from(&standby, &primary.pod.name, &address, &slot)
     });

@@ -238,7 +238,7 @@ fn every_remaining_sentinel_forgets_the_removed_member() {
         })
         .collect();
     // In this recording, the sentinel of node-2 is down.
-    assert_eq!(objections(&removal(&two, "node-1")), ["quorumKept: 1 sentinel of 3 would remain"]);
+    assert_eq!(objections(&removal(&two, "node-1")), ["tolerance: 1 sentinel of 3 would remain"]);
 }
 
 #[test]

@@ -12,10 +12,10 @@ mod secrets;
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use super::*;
 use crate::engine::{Maintenance, ProbeAnswers, Promotion, Removal, RemovalRequest, blockers};
 use crate::model::{Answer, Code, ContainerSpec, Known, Objection, Obstacle, Probe, Role, Rule, Severity, Verdict};
 use crate::plan::{Check, EngineCheck};
-use super::*;
 
 /// Reads a file with recorded output.
 pub(crate) fn recorded(path: &str) -> String {

@@ -8,6 +8,8 @@ use super::{
 use crate::engine::FollowEmpty;
 use crate::model::{Node, NodeName, Objection, Rule};
 use crate::phrase::{bytes, kubectl, quantity};
+use crate::plan::MemberIs;
+use crate::plan::SetHas;
 use crate::plan::{
     AppliedWhen, Check, Effect, NewVolume, ObjectRef, Outage, Phase, RelocatedClaim, Relocation, RelocationNode,
     Reversal, Stage, Step, Timeout, Undo, UndoRules, When,
@@ -127,7 +129,7 @@ fn phases(
     let undone_by_discard = "the undo of an earlier step deletes the copy";
     let (pod, limit) = (&relocation.member, Timeout::seconds(request.copy.max_downtime_seconds));
     // Checked from the start, so that a long copy is not wasted on a run that a later step would stop.
-    let replicas = Check::Replicas { are: situation.workload.replicas };
+    let replicas = Check::Set(SetHas::Replicas(situation.workload.replicas));
     let mut maintenance = MaintenanceSteps::of(situation, member);
 
     let mut live = vec![
@@ -149,15 +151,16 @@ fn phases(
     };
     guard_sources(&mut eviction.undo, relocation);
 
-    let has_stopped = Check::Evicted { pod: pod.clone(), node: member.node.name(), stopped: true };
-    let is_down = Check::NotScheduled { member: pod.clone(), terminating: None };
+    let has_stopped = Check::Member(pod.clone(), MemberIs::Evicted { node: member.node.name(), stopped: true });
+    let is_down = Check::Member(pod.clone(), MemberIs::NotScheduled { terminating: None });
     let final_pass = [(Stage::Finish, has_stopped), (Stage::Reserve, is_down)].map(|(stage, check)| Step {
         requires: vec![check, replicas.clone()],
         ..step(stage, undone_by_discard, limit)
     });
 
     // The swap reads the pod itself, between its requests. It may be the only way out, so it needs no more than the ordinal.
-    let exists = Check::MinReplicas { are: member.row.ordinal.saturating_sub(situation.workload.first_ordinal) + 1 };
+    let exists =
+        Check::Set(SetHas::MinReplicas(member.row.ordinal.saturating_sub(situation.workload.first_ordinal) + 1));
     let mut swap = stopped.with([Step { requires: vec![exists], ..swap_step(situation, relocation, limit) }]);
     let finish = kubectl("stateful migrate {} --finish -n {}", &[pod, situation.namespace()]);
     swap.undo.notes.push(format!("a volume that {pod} may have used is retained until `{finish}`"));
@@ -178,7 +181,7 @@ fn phases(
 /// Once a member that resyncs has stopped, it may start on its old volume only while the others still have their data.
 pub(super) fn guard_sources(undo: &mut UndoRules, relocation: &Relocation) {
     if !relocation.sources.is_empty() {
-        undo.requires.push(Check::ClaimsKept { claims: relocation.sources.clone() });
+        undo.requires.push(Check::ClaimsKept(relocation.sources.clone()));
         let note =
             "the member then resyncs, which may overwrite its old volume: copy that first if the others have lost data";
         undo.notes.push(note.to_owned());
@@ -234,11 +237,10 @@ fn swap_step(situation: &Situation<'_>, relocation: &Relocation, timeout: Timeou
         None => format!("new data exists only on the new volume: migrate {member} back with its old class and size"),
     };
     let mut step = stage_step(Stage::Swap, relocation, Undo::NotNeeded { why: String::new() }, timeout);
-    step.ensures.push(Check::ScheduledOn {
-        pod: member.clone(),
-        to: relocation.required_node(),
-        claims: claim_refs(relocation),
-    });
+    step.ensures.push(Check::Member(
+        member.clone(),
+        MemberIs::ScheduledOn { to: relocation.required_node(), claims: claim_refs(relocation) },
+    ));
     let by = Reversal {
         effect: relocate(Stage::SwapBack, relocation),
         applied_when: AppliedWhen::Idempotent,
@@ -257,7 +259,10 @@ fn wait_ready_step(
 ) -> Step {
     let (pod_name, to) = (&relocation.member, NodeName(relocation.target.node.name.clone()));
     let reattached = member.reattached().next().map(|_| member.reattached_check(situation, relocation.required_node()));
-    let moved = Check::RunsOn { pod: pod_name.clone(), to: relocation.required_node(), claims: claim_refs(relocation) };
+    let moved = Check::Member(
+        pod_name.clone(),
+        MemberIs::RunningOn { to: relocation.required_node(), claims: claim_refs(relocation) },
+    );
     Step {
         when: When::Always,
         requires: Vec::new(),

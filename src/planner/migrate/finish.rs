@@ -9,9 +9,12 @@ use crate::model::{
     Volume,
 };
 use crate::phrase::{bytes, duration, kubectl};
+use crate::plan::MemberIs;
+use crate::plan::NodeIs;
 use crate::plan::Phase;
+use crate::plan::VolumeIs;
 use crate::plan::{AppliedWhen, Check, Effect, Goal, ObjectRef, Plan, RunId, Step, Timeout, Undo, When};
-use crate::planner::restart::has_rejoined;
+use crate::planner::checks::has_rejoined;
 use crate::planner::{Refusal, Situation};
 
 /// Timeout for a provisioner to delete a volume.
@@ -66,7 +69,7 @@ pub fn finish(
             && claims.iter().any(|(_, name)| name.0 == claim.meta.name)
     };
     let current = situation.snapshot.claims.iter().filter(is_used);
-    let kept = Check::ClaimsKept { claims: current.clone().map(|claim| ObjectRef::of(&claim.meta)).collect() };
+    let kept = Check::ClaimsKept(current.clone().map(|claim| ObjectRef::of(&claim.meta)).collect());
     for claim in current.filter(|claim| claim.meta.deleting.is_some()) {
         let rule = "the member must keep its current volumes";
         objections.push(Rule::Claim.permanent(format!("pvc/{} is terminating", claim.meta.name)).limit(rule));
@@ -131,9 +134,11 @@ fn not_erased_note(situation: &Situation<'_>, volume: &Volume) -> Option<String>
 
 fn delete_volume_step(situation: &Situation<'_>, member: &PodName, volume: &Volume, claims_kept: Check) -> Step {
     // If the member fails or loses a PVC during the prompt or before a `resume`, the old volume may have the only copy of its data.
-    let is_ready = |node: &NodeName| Check::RunsOn { pod: member.clone(), to: Some(node.clone()), claims: Vec::new() };
+    let is_ready = |node: &NodeName| {
+        Check::Member(member.clone(), MemberIs::RunningOn { to: Some(node.clone()), claims: Vec::new() })
+    };
     let volume_ref = ObjectRef::of(&volume.meta);
-    let gone = Check::VolumeGone { volume: volume_ref.clone() };
+    let gone = Check::Volume(volume_ref.clone(), VolumeIs::Deleted);
     Step {
         when: When::Always,
         requires: situation.node_of(member).map(is_ready).into_iter().chain([claims_kept]).collect(),
@@ -200,10 +205,10 @@ pub(in crate::planner) fn check_node_stable(situation: &Situation<'_>, uid: &cra
 /// Removes the taint of a node that is back.
 fn remove_taint_step(node: &Node, member: &PodName) -> Step {
     let node = ObjectRef::of(&node.meta);
-    let untainted = Check::OutOfService { node: node.clone(), tainted: false };
+    let untainted = Check::Node(node.clone(), NodeIs::OutOfService(false));
     Step {
         when: When::Always,
-        requires: vec![Check::NodeStable { node: node.clone() }],
+        requires: vec![Check::Node(node.clone(), NodeIs::Stable)],
         effect: Effect::OutOfService { node: node.clone(), tainted: false, member: member.clone() },
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![untainted],

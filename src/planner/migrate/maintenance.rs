@@ -4,9 +4,9 @@ use super::MemberVolumes;
 use crate::analyze::facts::PodState;
 use crate::engine::Maintenance;
 use crate::model::{Objection, Verdict};
-use crate::plan::{Check, RestartCheck, Step, Undo};
+use crate::plan::{Check, MemberIs, SetHas, Step, Undo};
 use crate::planner::Situation;
-use crate::planner::restart::has_rejoined;
+use crate::planner::checks::has_rejoined;
 
 /// The engine's steps before and after the downtime of a member.
 pub(super) struct MaintenanceSteps {
@@ -45,7 +45,7 @@ impl MaintenanceSteps {
         if let Some(last) = after.last_mut() {
             last.ensures.extend(wait.ensures.iter().cloned());
             // Keep the check of `spec.replicas` in this step too: a change must be noticed immediately.
-            wait.ensures.retain(|check| matches!(check, Check::Replicas { .. }));
+            wait.ensures.retain(|check| matches!(check, Check::Set(SetHas::Replicas(_))));
             wait.ensures.extend(self.rejoined_when);
         }
         after
@@ -68,13 +68,13 @@ fn healthy_after_undo(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> 
         return all_healthy(situation, member);
     }
     let in_sync =
-        (has_rejoined(situation, pod) == Verdict::Holds).then(|| Check::Restart(RestartCheck::Rejoined(pod.clone())));
-    std::iter::once(Check::Ready { ordinals: situation.workload.replicas }).chain(in_sync).collect()
+        (has_rejoined(situation, pod) == Verdict::Holds).then(|| Check::Member(pod.clone(), MemberIs::Rejoined));
+    std::iter::once(Check::Set(SetHas::ReadyPods(situation.workload.replicas))).chain(in_sync).collect()
 }
 
 /// Returns the checks that all members are ready and, if the engine reports it, have caught up.
 pub(super) fn all_healthy(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Check> {
     let request = situation.maintenance_request(&member.row.pod);
     let rejoined = situation.with_answers(|answers| situation.engine.removal(answers, &request)).rejoined_when;
-    std::iter::once(Check::Ready { ordinals: situation.workload.replicas }).chain(rejoined).collect()
+    std::iter::once(Check::Set(SetHas::ReadyPods(situation.workload.replicas))).chain(rejoined).collect()
 }

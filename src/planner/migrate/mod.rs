@@ -23,6 +23,11 @@ use jiff::Timestamp;
 use super::objections::node_off_unconfirmed;
 use super::{Refusal, Situation};
 use crate::model::{ClaimPolicy, EphemeralKind, Node, NodeName, Overrides, PodName, Role, Rule};
+use crate::plan::MemberIs;
+use crate::plan::NodeIs;
+use crate::plan::RolesHave;
+use crate::plan::SafeTo;
+use crate::plan::SetHas;
 pub use crate::plan::Strategy;
 use crate::plan::{
     AppliedWhen, Check, Confirmation, CopyOptions, Effect, Goal, ObjectRef, OnFailure, Outage, Phase, Plan, RunId,
@@ -33,11 +38,9 @@ pub use finish::finish;
 use maintenance::{MaintenanceSteps, all_healthy};
 use objections::MoveKind;
 pub(super) use objections::recheck;
-pub(super) use reattach::is_reattached;
 pub(super) use rebuild::check_other_copies;
 pub(super) use recovery::are_new_volumes_unused;
 pub use recovery::migration_state;
-pub(super) use recovery::{is_scheduled_on, runs_on};
 pub(super) use unreachable::is_unreachable;
 use volumes::{MemberVolume, MemberVolumes};
 
@@ -142,7 +145,10 @@ pub fn migrate(
         // The undo must remove the copy and the taint even if the member was scaled away, and never becomes ready.
         if let Undo::Reverse(reversal) = &mut step.undo {
             for check in &mut reversal.ensures {
-                *check = Check::UnlessScaledDown { from: situation.workload.replicas, check: Box::new(check.clone()) };
+                *check = Check::Unless {
+                    exception: Box::new(Check::Set(SetHas::FewerReplicas(situation.workload.replicas))),
+                    check: Box::new(check.clone()),
+                };
             }
         }
     }
@@ -166,7 +172,7 @@ pub fn choose_volume(mut plan: Plan, volume: Option<VolumeChoice>) -> Plan {
 /// The phase that evicts a member. If that may be the primary, nobody must have promoted another one before it starts again.
 fn eviction_phase(situation: &Situation<'_>, member: &MemberVolumes<'_>, evict: Step) -> Phase {
     let restores = no_other_primary(situation, member).map(|_| member.row.pod.clone());
-    let requires = Vec::from_iter(restores.clone().map(|pod| Check::NotReplaced { pod }));
+    let requires = Vec::from_iter(restores.clone().map(|pod| Check::Roles(RolesHave::NoSuccessorOf(pod))));
     Phase {
         holds_after_absence: roles_known(situation, member),
         undo: UndoRules { requires, restores, ..UndoRules::default() },
@@ -182,7 +188,8 @@ fn downtime_phase(steps: impl IntoIterator<Item = Step>) -> Phase {
 /// Before a member that may be the primary is started, an unknown role counts as a primary.
 fn roles_known(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Check> {
     Vec::from_iter(
-        no_other_primary(situation, member).map(|_| Check::OtherRolesKnown { pods: vec![member.row.pod.clone()] }),
+        no_other_primary(situation, member)
+            .map(|_| Check::Roles(RolesHave::NoUnknownExcept(vec![member.row.pod.clone()]))),
     )
 }
 
@@ -209,7 +216,7 @@ struct MoveSteps {
 
 fn cordon(member: &MemberVolumes<'_>, healthy_when: Vec<Check>) -> Step {
     let node = ObjectRef::of(&member.node.meta);
-    let check = |cordoned| Check::Cordoned { node: node.clone(), cordoned };
+    let check = |cordoned| Check::Node(node.clone(), NodeIs::Cordoned(cordoned));
     let effect = |cordoned| Effect::Cordon { node: node.clone(), cordoned };
     Step {
         when: When::Always,
@@ -232,15 +239,14 @@ fn evict(
 ) -> Step {
     Step {
         when: When::UnlessApplied,
-        requires: std::iter::once(Check::SafeToMove { pod: member.row.pod.clone(), to })
+        requires: std::iter::once(Check::Safe(SafeTo::Move { pod: member.row.pod.clone(), to }))
             .chain(no_other_primary(situation, member))
             .collect(),
         effect: Effect::Evict { pod: member.pod.clone() },
-        applied_when: AppliedWhen::Observed(Check::Evicted {
-            pod: member.row.pod.clone(),
-            node: member.node.name(),
-            stopped: false,
-        }),
+        applied_when: AppliedWhen::Observed(Check::Member(
+            member.row.pod.clone(),
+            MemberIs::Evicted { node: member.node.name(), stopped: false },
+        )),
         // The next step waits for the deletion, with a timeout of its own.
         ensures: Vec::new(),
         undo: Undo::NotNeeded { why: undo_note.to_owned() },
@@ -299,5 +305,5 @@ fn no_other_primary(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Op
         && member.row.role.value() != Some(&Role::Replica)
         && others.any(|one| one.role.value() == Some(&Role::Replica));
     (may_be_primary && situation.topology.has_manual_roles())
-        .then(|| Check::NoPrimaryExcept { pods: vec![pod.clone()], unless_managed: true })
+        .then(|| Check::Roles(RolesHave::NoPrimaryExcept { pods: vec![pod.clone()], unless_managed: true }))
 }

@@ -6,7 +6,9 @@ use super::{MemberVolumes, Migrate, MoveSteps, all_healthy, fit, reattach_notes,
 use crate::analyze::facts::PodState;
 use crate::model::{Node, NodeName, PodName, StrandedPod};
 use crate::phrase::{agree, kubectl, list};
+use crate::plan::NodeIs;
 use crate::plan::Phase;
+use crate::plan::SafeTo;
 use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Step, Timeout, Undo, When};
 use crate::planner::Situation;
 use crate::planner::objections::node_off_confirmation;
@@ -70,11 +72,11 @@ pub(super) fn plan_out_of_service(
 /// Adds the out-of-service taint, if the node has sent no heartbeat since the plan was made.
 pub(super) fn add_taint_phase(situation: &Situation<'_>, member: &MemberVolumes<'_>, to: Option<NodeName>) -> Phase {
     let (node, pod_name) = (ObjectRef::of(&member.node.meta), member.row.pod.clone());
-    let check = |tainted| Check::OutOfService { node: node.clone(), tainted };
+    let check = |tainted| Check::Node(node.clone(), NodeIs::OutOfService(tainted));
     let effect = |tainted| Effect::OutOfService { node: node.clone(), tainted, member: pod_name.clone() };
-    let safe_to_move = Check::SafeToMove { pod: pod_name.clone(), to };
+    let safe_to_move = Check::Safe(SafeTo::Move { pod: pod_name.clone(), to });
     let still_unreachable = unreachable::last_heartbeat(situation, member.node)
-        .map(|since| Check::NodeUnreachable { node: node.clone(), since });
+        .map(|since| Check::Node(node.clone(), NodeIs::SilentSince(since)));
     let step = Step {
         when: When::Always,
         requires: std::iter::once(safe_to_move)

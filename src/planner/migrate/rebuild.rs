@@ -1,18 +1,27 @@
 //! Plans a rebuild: the member starts with empty volumes on its own node or another one, and resyncs from the other members.
 
-use crate::analyze::find_diverged;
+use super::copy::{
+    API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, guard_sources, stage_step, undo_by,
+};
+use super::out_of_service::{add_taint_phase, current_primary, taint_notes};
+use super::{
+    MemberVolumes, Migrate, MoveSteps, downtime_phase, evict, eviction_phase, restart_notes, stays_cordoned_note,
+};
 use crate::analyze::facts::PodState;
+use crate::analyze::find_diverged;
 use crate::engine::{Rebuild, RebuildRequest, Rejoin};
-use crate::model::{Claim, Code, Finding, Known, Needs, Node, Objection, ObjectionKind, PodName, Role, Rule, Severity, Verdict};
+use crate::model::{
+    Claim, Code, Finding, Known, Needs, Node, Objection, ObjectionKind, PodName, Role, Rule, Severity, Verdict,
+};
 use crate::phrase::{kubectl, list};
-use crate::plan::{Check, Effect, HelperPod, Outage, Phase, Relocation, RestartCheck, Stage, Step, Timeout, Undo};
-use crate::planner::{Situation, helper};
+use crate::plan::{
+    Check, Effect, HelperPod, MemberIs, Outage, Phase, PodIs, Relocation, RolesHave, SafeTo, SetHas, Stage, Step,
+    Timeout, Undo, VolumeIs,
+};
 use crate::planner::objections::node_off_confirmation;
 use crate::planner::promote::{clients, member_server};
 use crate::planner::scale::objections;
-use super::{MemberVolumes, Migrate, MoveSteps, downtime_phase, evict, eviction_phase, restart_notes, stays_cordoned_note};
-use super::copy::{API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, guard_sources, stage_step, undo_by};
-use super::out_of_service::{add_taint_phase, current_primary, taint_notes};
+use crate::planner::{Situation, helper};
 
 /// Timeout for the pod garbage collector to delete the pods of a node with the out-of-service taint, in seconds.
 const POD_GC_SECONDS: u64 = 120;
@@ -127,7 +136,7 @@ fn check_own_data(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Opti
 
 /// Whether a member is known to have only data of the others. One that is down or disconnected cannot be compared.
 pub(super) fn is_redundant(situation: &Situation<'_>, name: &PodName) -> bool {
-    crate::planner::restart::has_rejoined(situation, name) == Verdict::Holds
+    crate::planner::checks::has_rejoined(situation, name) == Verdict::Holds
 }
 
 /// Fills the new volumes while the member still has its old ones, so that a failure does not affect it.
@@ -161,11 +170,11 @@ pub(super) fn plan_rebuild(
     // If the node is off, the member is already down: the rebuild adds no downtime.
     let (mut stop, mut swap) = if node_off {
         let taint = adds_taint.then(|| add_taint_phase(situation, member, Some(target.name())));
-        (Vec::from_iter(taint.into_iter().chain([Phase::of([reserve])])), Phase::of([swap]))
+        (taint.into_iter().chain([Phase::of([reserve])]).collect(), Phase::of([swap]))
     } else {
         // An undo does not wait for replication, which may be broken on the old volumes.
         let waits = member.row.state == PodState::Ready && !relocation.may_have_diverged;
-        let ready = waits.then_some(Check::Ready { ordinals: situation.workload.replicas });
+        let ready = waits.then_some(Check::Set(SetHas::ReadyPods(situation.workload.replicas)));
         prepare.extend(block_node_steps(relocation, Vec::from_iter(ready)));
         after.push(stage_step(Stage::UnblockNode, relocation, no_undo("the taint is temporary"), API_STAGE_TIMEOUT));
         let undo_note = "the StatefulSet recreates the pod once the node is schedulable";
@@ -174,7 +183,7 @@ pub(super) fn plan_rebuild(
         (vec![eviction_phase(situation, member, evict), downtime_phase([reserve])], swap)
     };
     guard_sources(&mut stop[0].undo, relocation);
-    let old_volumes = relocation.claims.iter().map(|one| Check::VolumeReachable { volume: one.volume.clone() });
+    let old_volumes = relocation.claims.iter().map(|one| Check::Volume(one.volume.clone(), VolumeIs::Reachable));
     swap.undo.requires_if_finished.extend(old_volumes);
     if node_off || relocation.may_have_diverged || may_change_role {
         let why = format!(
@@ -184,7 +193,7 @@ pub(super) fn plan_rebuild(
     }
     after.extend(resync_steps(relocation, clone.as_ref(), resynced_when.is_none()));
     let until_swapped = std::iter::once(Phase::of(prepare)).chain(stop).chain([swap]);
-    let replicas = Check::Replicas { are: situation.workload.replicas };
+    let replicas = Check::Set(SetHas::Replicas(situation.workload.replicas));
     MoveSteps {
         to: Some(target.name()),
         summary: summary(member, target, node_off, clone.is_some()),
@@ -201,14 +210,14 @@ fn resync_steps(relocation: &Relocation, clone: Option<&Rejoin>, waits: bool) ->
     let mut steps = Vec::new();
     if waits {
         let wait = Effect::Wait { description: format!("wait for {} to be in sync", relocation.member) };
-        let rejoined = Check::Restart(RestartCheck::Rejoined(relocation.member.clone()));
+        let rejoined = Check::Member(relocation.member.clone(), MemberIs::Rejoined);
         let ensures = clone.iter().flat_map(|clone| clone.rejoined_when.clone()).chain([rejoined]).collect();
         steps.push(Step { ensures, ..Step::idempotent(wait, no_undo("it changes nothing"), Rebuild::TIMEOUT) });
     }
     steps.extend(clone.iter().flat_map(|clone| clone.after.clone()));
     // Only now: if the source has lost its data, the old volume is safest while no member runs on it.
     let finalize = stage_step(Stage::Finalize, relocation, no_undo("the old volume is kept"), API_STAGE_TIMEOUT);
-    steps.push(Step { requires: vec![Check::ClaimsKept { claims: relocation.sources.clone() }], ..finalize });
+    steps.push(Step { requires: vec![Check::ClaimsKept(relocation.sources.clone())], ..finalize });
     steps
 }
 
@@ -232,27 +241,31 @@ fn reserve_step(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocatio
     let (pod, name) = (member.pod.clone(), relocation.member.clone());
     step.requires = if member.node.is_ready() {
         // The eviction stops the current pod, which may be newer than the plan.
-        vec![Check::Evicted { pod: name, node: member.node.name(), stopped: true }]
+        vec![Check::Member(name, MemberIs::Evicted { node: member.node.name(), stopped: true })]
     } else {
-        vec![Check::PodGone { pod: pod.clone() }, Check::NotScheduled { member: name, terminating: Some(pod) }]
+        vec![
+            Check::Pod(pod.clone(), PodIs::Deleted),
+            Check::Member(name, MemberIs::NotScheduled { terminating: Some(pod) }),
+        ]
     };
-    step.requires.push(Check::Replicas { are: situation.workload.replicas });
+    step.requires.push(Check::Set(SetHas::Replicas(situation.workload.replicas)));
     step
 }
 
 /// Binds the PVCs to the empty volumes, and waits for the resync. This can be undone as long as the old volumes exist.
 fn swap_step(situation: &Situation<'_>, relocation: &Relocation, resynced_when: Option<Check>) -> Step {
     let mut step = stage_step(Stage::Swap, relocation, undo_by(Stage::SwapBack, relocation), Rebuild::TIMEOUT);
-    step.requires = relocation.claims.iter().map(|one| Check::VolumeKept { volume: one.volume.clone() }).collect();
+    step.requires = relocation.claims.iter().map(|one| Check::Volume(one.volume.clone(), VolumeIs::Kept)).collect();
     let pod = relocation.member.clone();
     step.requires.push(if situation.topology.is_peer_cluster() {
-        Check::OtherCopies { pod }
+        Check::Safe(SafeTo::Empty(pod))
     } else {
-        Check::OtherPrimary { pod }
+        Check::Roles(RolesHave::PrimaryOtherThan(pod))
     });
-    step.requires.push(Check::Replicas { are: situation.workload.replicas });
+    step.requires.push(Check::Set(SetHas::Replicas(situation.workload.replicas)));
     let claims = relocation.claims.iter().map(|one| one.claim.clone()).collect();
-    step.ensures.push(Check::RunsOn { pod: relocation.member.clone(), to: relocation.required_node(), claims });
+    step.ensures
+        .push(Check::Member(relocation.member.clone(), MemberIs::RunningOn { to: relocation.required_node(), claims }));
     step.ensures.extend(resynced_when);
     step
 }

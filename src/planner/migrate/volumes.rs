@@ -3,6 +3,7 @@
 use super::{Migrate, Strategy, fit, target};
 use crate::analyze::facts::Row;
 use crate::model::{Attachment, Claim, Gap, Node, NodeName, Objection, PodName, Resource, Rule, Snapshot, Volume};
+use crate::plan::PodIs;
 use crate::plan::{Check, ObjectRef, Relocation};
 use crate::planner::Situation;
 
@@ -167,12 +168,14 @@ impl<'a> MemberVolumes<'a> {
     /// The check that the member's volumes are detached from its old node, and attached to the new one.
     pub(super) fn reattached_check(&self, situation: &Situation<'_>, to: Option<NodeName>) -> Check {
         let attached = self.reattached().filter(|volume| self.attachment(situation, volume).is_some());
-        Check::Reattached {
-            pod: self.pod.clone(),
-            from: ObjectRef::of(&self.node.meta),
-            to,
-            volumes: attached.map(|member_volume| ObjectRef::of(&member_volume.volume.meta)).collect(),
-        }
+        Check::Pod(
+            self.pod.clone(),
+            PodIs::Reattached {
+                from: ObjectRef::of(&self.node.meta),
+                to,
+                volumes: attached.map(|member_volume| ObjectRef::of(&member_volume.volume.meta)).collect(),
+            },
+        )
     }
 }
 

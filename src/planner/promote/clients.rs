@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, selects_labels};
 use crate::analyze::facts::route::{Members, Route, address_list, gives_names, is_in_selector};
+use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, selects_labels};
 use crate::engine::MemberServer;
 use crate::model::{AddressList, Known, Meta, Objection, Pod, PodName, Resource, Rule, Service, Snapshot, Verdict};
 use crate::phrase::kubectl;
+use crate::plan::PodIs;
+use crate::plan::RouteIs;
 use crate::plan::{AppliedWhen, Check, Effect, EndpointTarget, Goal, ObjectRef, Plan, Step, Timeout, Undo, When};
 use crate::planner::{Situation, gitops};
 
@@ -360,35 +362,6 @@ pub(in crate::planner) fn no_writes_routed(situation: &Situation<'_>, member: &P
     })
 }
 
-/// Judges [`Check::NoClients`].
-pub(in crate::planner) fn has_no_clients(situation: &Situation<'_>, pod: &PodName) -> Verdict {
-    let member = situation.topology.member(pod).filter(|member| member.role.value().is_some());
-    if member.is_some_and(|member| member.sessions.value().is_none_or(|sessions| sessions.total() > 0)) {
-        return Verdict::not_yet(format!("{pod} has clients"));
-    }
-    Verdict::Holds
-}
-
-/// Judges [`Check::Selects`].
-pub(in crate::planner) fn service_selects(
-    situation: &Situation<'_>,
-    service_ref: &ObjectRef,
-    key: &str,
-    value: &str,
-) -> Verdict {
-    if let Some(gap) = situation.snapshot.gap(Resource::Services) {
-        return Verdict::unknown(gap.to_string());
-    }
-    let Some(service) = situation.snapshot.services.iter().find(|service| service.meta.uid == service_ref.uid) else {
-        return Verdict::broken(format!("service/{} was deleted or recreated", service_ref.name));
-    };
-    match service.selector.get(key) {
-        Some(found) if found == value => Verdict::Holds,
-        Some(found) => Verdict::not_yet(format!("service/{} selects {found}", service_ref.name)),
-        None => Verdict::broken(format!("the selector of service/{} no longer has {key}", service_ref.name)),
-    }
-}
-
 /// A note on the client sessions that end.
 pub(in crate::planner) fn sessions_note(situation: &Situation<'_>, from: &PodName) -> Option<String> {
     let row = situation.database.rows.iter().find(|row| row.pod == *from)?;
@@ -478,20 +451,20 @@ fn routing_step(effect: &Effect) -> Option<Step> {
 fn result_and_inverse(effect: &Effect) -> Option<(Check, Effect)> {
     Some(match effect.clone() {
         Effect::SetServiceSelector { service, key, from, to } => (
-            Check::Selects { service: service.clone(), key: key.clone(), value: to.clone() },
+            Check::Route(RouteIs::Selecting { service: service.clone(), key: key.clone(), value: to.clone() }),
             Effect::SetServiceSelector { service, key, from: to, to: from },
         ),
         Effect::Label { pod, key, from, to } => (
-            Check::Labelled { pod: pod.clone(), key: key.clone(), value: to.clone() },
+            Check::Pod(pod.clone(), PodIs::Labelled { key: key.clone(), value: to.clone() }),
             Effect::Label { pod, key, from: to, to: from },
         ),
         Effect::ReplaceEndpoint { service, list, from, to } => (
-            Check::Addressed {
+            Check::Route(RouteIs::Addressing {
                 service: service.clone(),
                 list: list.clone(),
                 to: PodName(to.pod.name.clone()),
                 not: from.address.clone(),
-            },
+            }),
             Effect::ReplaceEndpoint { service, list, from: to, to: from },
         ),
         _ => return None,

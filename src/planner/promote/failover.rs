@@ -9,6 +9,11 @@ use crate::model::{
     fence_taint, is_at,
 };
 use crate::phrase::{bytes, kubectl, list};
+use crate::plan::MemberIs;
+use crate::plan::NodeIs;
+use crate::plan::PodIs;
+use crate::plan::SafeTo;
+use crate::plan::SetHas;
 use crate::plan::{
     AppliedWhen, Check, Confirmation, Effect, HelperPod, ObjectRef, OnFailure, Phase, Plan, Step, Timeout, Undo, When,
 };
@@ -63,13 +68,13 @@ pub(in crate::planner) fn promotion_preconditions(
     failed: &FailedPrimary,
     pods: Vec<PodName>,
 ) -> Vec<Check> {
-    let exist = (!pods.is_empty()).then_some(Check::Exist { pods });
+    let exist = (!pods.is_empty()).then_some(Check::Set(SetHas::Pods(pods)));
     let fenced = (!situation.topology.has_failover_manager()).then(|| fenced_check(situation, failed));
     exist.into_iter().chain(fenced).collect()
 }
 
 fn fenced_check(situation: &Situation<'_>, failed: &FailedPrimary) -> Check {
-    Check::NotScheduled { member: failed.pod.clone(), terminating: scheduled_pod(situation, failed) }
+    Check::Member(failed.pod.clone(), MemberIs::NotScheduled { terminating: scheduled_pod(situation, failed) })
 }
 
 /// Since when the node of the failed primary, or else its pod, is not ready. A server that only hangs may still be ready.
@@ -188,12 +193,13 @@ pub(in crate::planner) fn fence(
         let pod_ref = ObjectRef::of(&pod.meta);
         // Without a failover manager, the promotion needs the confirmation of the kubelet.
         let gone = if failed.node_ready && situation.topology.has_manual_roles() {
-            Check::PodStopped { pod: pod_ref.clone() }
+            Check::Pod(pod_ref.clone(), PodIs::Stopped)
         } else {
-            Check::PodGone { pod: pod_ref.clone() }
+            Check::Pod(pod_ref.clone(), PodIs::Deleted)
         };
         // Until it is stopped, the failed primary may accept writes for a moment.
-        let loss_unchanged = max_loss.map(|transactions| Check::DataLossAtMost { pod: pod_ref.clone(), transactions });
+        let loss_unchanged =
+            max_loss.map(|transactions| Check::Safe(SafeTo::Lose { pod: pod_ref.clone(), transactions }));
         // A step that is skipped checks nothing, and a missing pod does not show who has deleted it.
         let (when, applied_when) = match loss_unchanged {
             Some(_) => (When::Always, AppliedWhen::Idempotent),
@@ -221,7 +227,7 @@ pub(in crate::planner) fn fence(
 pub(in crate::planner) fn fence_phase(unfenced: &Phase, step: Step) -> Phase {
     let mut phase = unfenced.clone();
     // Once the pod is deleted, the measurement cannot be repeated.
-    if step.requires.iter().any(|check| matches!(check, Check::DataLossAtMost { .. })) {
+    if step.requires.iter().any(|check| matches!(check, Check::Safe(SafeTo::Lose { .. }))) {
         phase.on_failure = OnFailure::RollBack;
     }
     if let Undo::Impossible { why } = &step.undo {
@@ -245,8 +251,8 @@ fn set_fence(failed: &FailedPrimary, fenced: bool) -> Step {
 
 /// Waits for the node to return, and for its kubelet to confirm that the old pod has stopped.
 fn node_checks(situation: &Situation<'_>, failed: &FailedPrimary) -> Vec<Check> {
-    let gone = scheduled_pod(situation, failed).map(|pod| Check::PodGone { pod });
-    std::iter::once(Check::NodeReady { node: failed.node.clone() }).chain(gone).collect()
+    let gone = scheduled_pod(situation, failed).map(|pod| Check::Pod(pod, PodIs::Deleted));
+    std::iter::once(Check::Node(failed.node.clone(), NodeIs::Ready)).chain(gone).collect()
 }
 
 /// The steps with which a fenced primary rejoins, by the method that the engine has returned.

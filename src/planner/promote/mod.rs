@@ -19,6 +19,7 @@ use crate::model::{
     Workload,
 };
 use crate::phrase::{bytes, kubectl, list};
+use crate::plan::SafeTo;
 use crate::plan::{Check, Goal, ObjectRef, Plan, RunId, Timeout};
 use clients::{ClientRouting, check_route, plan_failover_routing, plan_routing, sessions_note};
 use old_primary::{is_safe_restart_recorded, next_restart_backoff, replace_pod};
@@ -526,7 +527,7 @@ fn assemble_plan(
     };
     let mut plan = phases::keeping_source(plan.with_phases(phases)).with_step_timeout(request.step_timeout);
     if let Some(first) = plan.steps_mut().next() {
-        first.requires.push(Check::SafeToPromote { pod: to.clone() });
+        first.requires.push(Check::Safe(SafeTo::Promote(to.clone())));
     }
     plan
 }

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use crate::analyze::is_primary_label;
 use crate::model::{ContainerName, Known, Phase, Pod, PodName, REVISION_LABEL};
-use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, RestartCheck, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, PodIs, SetHas, Step, Timeout, Undo, When};
 use crate::planner::Situation;
 
 /// The back-off before each restart, in seconds. The first restart is immediate.
@@ -72,7 +72,7 @@ pub(in crate::planner) fn replace_pod(
     };
     let undo = Undo::NotNeeded { why: format!("the StatefulSet recreates the pod{reason}") };
     // The switchover must finish, so a deletion that has become harmful is skipped and not refused.
-    let applied_when = AppliedWhen::Observed(Check::Restart(RestartCheck::NothingToReplace(ObjectRef::of(&pod.meta))));
+    let applied_when = AppliedWhen::Observed(Check::Pod(ObjectRef::of(&pod.meta), PodIs::NotReplaceable));
     let effect = Effect::DeletePod { pod: ObjectRef::of(&pod.meta), grace_seconds };
     ((is_slow || is_wanted) && is_schedulable && is_same && are_ready).then(|| Step {
         when: When::UnlessApplied,
@@ -102,7 +102,7 @@ pub(in crate::planner) fn is_safe_restart_recorded(situation: &Situation<'_>, me
 pub(in crate::planner) fn record_safe_restart(situation: &Situation<'_>, member: &PodName, now: Timestamp) -> Step {
     let revision = situation.pod(member).and_then(Pod::revision).unwrap_or_default();
     let value = format!("{revision} seen {}", now.strftime("%Y-%m-%d"));
-    let annotated = Check::Annotated { key: SAFE_RESTART_ANNOTATION.to_owned(), value: value.clone() };
+    let annotated = Check::Set(SetHas::Annotation { key: SAFE_RESTART_ANNOTATION.to_owned(), value: value.clone() });
     Step {
         when: When::Always,
         requires: Vec::new(),

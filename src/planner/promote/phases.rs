@@ -7,6 +7,9 @@ use super::old_primary::record_safe_restart;
 use super::{PlanParts, failover};
 use crate::engine::{FailedPrimary, MemberServer, Promotion, Redirect};
 use crate::model::PodName;
+use crate::plan::MemberIs;
+use crate::plan::RolesHave;
+use crate::plan::SafeTo;
 use crate::plan::{
     AppliedWhen, Check, Effect, EngineCheck, OnFailure, OnInterruption, Outage, Phase, Plan, Step, Undo, UndoRules,
     When,
@@ -22,9 +25,12 @@ pub(super) fn switchover(situation: &Situation<'_>, parts: PlanParts, now: Times
     let (early_redirect, late_redirect) = split_redirect(&clients, promotion.redirect);
 
     // Until the candidate is asked to take over, a run that stops gives the writes back to the old primary.
-    let roles_known = is_final.then(|| Check::OtherRolesKnown { pods: vec![from.clone(), to.clone()] });
+    let roles_known = is_final.then(|| Check::Roles(RolesHave::NoUnknownExcept(vec![from.clone(), to.clone()])));
     let unpromoted = Phase {
-        holds_after_absence: roles_known.into_iter().chain([Check::NoNewRisks { pod: to.clone() }]).collect(),
+        holds_after_absence: roles_known
+            .into_iter()
+            .chain([Check::Safe(SafeTo::ContinuePromotion(to.clone()))])
+            .collect(),
         on_failure: OnFailure::RollBack,
         on_interruption: OnInterruption::RollBack,
         ..Phase::default()
@@ -67,7 +73,7 @@ pub(super) fn switchover(situation: &Situation<'_>, parts: PlanParts, now: Times
         promoted.phase(promotion.verify_write.into_iter().chain(record)),
     ]);
     // A failover manager keeps a single primary, but does not know of a fence.
-    let roles = Check::NoPrimaryExcept { pods: vec![from.clone()], unless_managed: !has_fence };
+    let roles = Check::Roles(RolesHave::NoPrimaryExcept { pods: vec![from.clone()], unless_managed: !has_fence });
     guard_undo(&mut phases, (from, to), is_final.then_some(roles));
     phases
 }
@@ -132,7 +138,7 @@ pub(super) fn failover(
             phases.extend([Phase { on_failure: OnFailure::StayPending, ..rejoin }, reroute()]);
         }
     }
-    let roles = Check::NoPrimaryExcept { pods: vec![from.clone()], unless_managed: true };
+    let roles = Check::Roles(RolesHave::NoPrimaryExcept { pods: vec![from.clone()], unless_managed: true });
     guard_undo(&mut phases, (from, to), is_final.then_some(roles));
     phases
 }
@@ -149,7 +155,10 @@ impl Promoted {
     pub(super) fn new<'p>(to: &'p PodName, demoted: impl IntoIterator<Item = &'p PodName>, promote: &[Step]) -> Self {
         let pods = demoted.into_iter().chain([to]).cloned().collect();
         Self {
-            holds: vec![Check::Primary { pod: to.clone() }, Check::NoPrimaryExcept { pods, unless_managed: true }],
+            holds: vec![
+                Check::Roles(RolesHave::Primary(to.clone())),
+                Check::Roles(RolesHave::NoPrimaryExcept { pods, unless_managed: true }),
+            ],
             is_promoted: promote.last().and_then(|step| step.applied_when.check()).cloned(),
         }
     }
@@ -164,7 +173,7 @@ impl Promoted {
 }
 
 fn only_primaries<const N: usize>(pods: [&PodName; N]) -> Check {
-    Check::NoPrimaryExcept { pods: pods.into_iter().cloned().collect(), unless_managed: false }
+    Check::Roles(RolesHave::NoPrimaryExcept { pods: pods.into_iter().cloned().collect(), unless_managed: false })
 }
 
 /// The steps that redirect clients before the promotion, and those after it.
@@ -184,7 +193,7 @@ fn redirect_undo(situation: &Situation<'_>, steps: &[Step], from: &PodName, cand
     let operation = situation.engine.promoter.as_ref().and_then(|promoter| (promoter.disconnect_clients)());
     let disconnect = operation.map(|operation| Step {
         when: When::UnlessApplied,
-        applied_when: AppliedWhen::Observed(Check::NoClients { pod: candidate.name() }),
+        applied_when: AppliedWhen::Observed(Check::Member(candidate.name(), MemberIs::WithoutClients)),
         ..candidate.disconnect_clients(operation)
     });
     // A failover manager does not change a selector, so its choice of a primary counts too.
@@ -208,8 +217,7 @@ pub(super) fn keeping_source(mut plan: Plan) -> Plan {
         let Check::Engine(has_data) = check else { return None };
         let suffix = format!("-{}", has_data.param("pod"));
         let claims = plan.claims.iter().filter(|claim| claim.name.ends_with(&suffix)).cloned();
-        (has_data.code == EngineCheck::HAS_DATA)
-            .then(|| [check.clone(), Check::ClaimsKept { claims: claims.collect() }])
+        (has_data.code == EngineCheck::HAS_DATA).then(|| [check.clone(), Check::ClaimsKept(claims.collect())])
     };
     let checks = plan.steps().flat_map(|step| &step.ensures).find_map(source_has_data);
     for phase in &mut plan.phases {

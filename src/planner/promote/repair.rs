@@ -9,6 +9,8 @@ use super::phases::{Promoted, keeping_source};
 use super::{Promote, check_roles_known, common_objections, failover, member_server, unexpected_primary};
 use crate::engine::{FailedPrimary, MemberServer, Promotion, RepairRequest};
 use crate::model::{Objection, PodName, Rule};
+use crate::plan::RolesHave;
+use crate::plan::SetHas;
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, OnFailure, Phase, Plan, Run, RunId, Step, Timeout, Undo, UndoRules, When,
 };
@@ -34,7 +36,7 @@ pub fn repair(
         return Ok(None);
     };
     let clients = repair_routing(situation, &primary, abandoned.map(|run| &run.plan));
-    let promotes = !promotion.promote.is_empty();
+    let is_promotion = !promotion.promote.is_empty();
     let rejoin = fenced.iter().map(|fenced| {
         failover::rejoin(situation, fenced, promotion.rejoin.clone(), promotion.demote_on_return.clone())
     });
@@ -52,7 +54,7 @@ pub fn repair(
         return Ok(None);
     }
     let mut objections = [common_objections(situation), promotion.objections, clients.objections].concat();
-    if promotes {
+    if is_promotion {
         objections.extend(super::role_reset::check_fixed_roles(situation));
         objections.extend(super::role_reset::check_persistent(situation, to));
         objections
@@ -93,18 +95,19 @@ fn summary(situation: &Situation<'_>, to: &PodName, fenced: Option<&FailedPrimar
 /// A member without a pod may have more data than the one that is promoted.
 fn promotion_phase(situation: &Situation<'_>, to: &PodName, mut steps: Vec<Step>) -> Phase {
     for step in &mut steps {
-        step.requires.push(Check::Exist { pods: other_members(situation, to).cloned().collect() });
+        step.requires.push(Check::Set(SetHas::Pods(other_members(situation, to).cloned().collect())));
     }
     let undo = UndoRules { defers: Some(to.clone()), ..UndoRules::default() };
     Phase {
         undo,
-        ..Phase::of(steps).holding([Check::NoPrimaryExcept { pods: vec![to.clone()], unless_managed: true }])
+        ..Phase::of(steps)
+            .holding([Check::Roles(RolesHave::NoPrimaryExcept { pods: vec![to.clone()], unless_managed: true })])
     }
 }
 
 /// A repair runs only while its primary has that role, and is not reverted.
 fn guard(mut step: Step, primary: &PodName) -> Step {
-    step.requires.push(Check::Primary { pod: primary.clone() });
+    step.requires.push(Check::Roles(RolesHave::Primary(primary.clone())));
     if !step.undo.is_final() {
         step.undo = Undo::NotNeeded { why: "a repair is never reverted".to_owned() };
     }
@@ -215,7 +218,7 @@ fn common_steps(
         requires: Vec::new(),
         effect: Effect::Wait { description: "wait for all members to be ready".to_owned() },
         applied_when: AppliedWhen::Idempotent,
-        ensures: vec![Check::Ready { ordinals: situation.workload.replicas }],
+        ensures: vec![Check::Set(SetHas::ReadyPods(situation.workload.replicas))],
         undo: Undo::NotNeeded { why: "waiting changes nothing".to_owned() },
         timeout: Timeout::seconds(60),
     };

@@ -10,8 +10,8 @@ use crate::model::{
     ContainerName, Objection, Overrides, PodName, Rule, UpdateStrategy, is_same_quantity, parse_quantity,
 };
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, OnFailure, Phase, Plan, ResizeEffect, Resized, Resources, RestartCheck, RunId,
-    Step, Timeout, Undo, UndoRules, WorkloadRef,
+    AppliedWhen, Check, Effect, Goal, OnFailure, Phase, Plan, ResizeEffect, Resized, Resources, RunId, SetHas, Step,
+    Timeout, Undo, UndoRules, WorkloadRef,
 };
 use crate::planner::objections::{check_not_deleting, check_required_reads};
 use crate::planner::restart::hold_step;
@@ -133,7 +133,7 @@ pub fn resize_containers(
         let effect = |to| ResizeEffect::Pod { member: member.clone(), container: container.clone(), to };
         Some(step(effect(to.clone()), effect(previous(sizes.pods.get(member)?))))
     };
-    let updated = Check::Restart(RestartCheck::Updated(WorkloadRef::of(set)));
+    let updated = Check::Set(SetHas::UpdatedPods(WorkloadRef::of(set)));
     let undo = UndoRules {
         // During a later rollout, the pods could not be marked as updated.
         requires_if_finished: vec![updated.clone()],

@@ -4,11 +4,11 @@ use jiff::Timestamp;
 
 use super::fit::own_usage;
 use super::{claim_of, members, orphaned_claims};
-use crate::model::{Claim, Expansion, Known, Objection, PodName, Resource, Rule, Verdict};
+use crate::model::{Claim, Expansion, Objection, PodName, Resource, Rule, Verdict};
 use crate::phrase::{bytes, clause, kubectl, quantity};
 use crate::plan::{
-    Check, Effect, Goal, ObjectRef, OnFailure, Phase, Plan, ResizeCheck, ResizeEffect, Resized, RestartKind, RunId,
-    Step, StorageChange, Timeout, Undo,
+    Check, ClaimIs, Effect, Goal, ObjectRef, OnFailure, Phase, Plan, ResizeEffect, Resized, RestartKind, RunId, Step,
+    StorageChange, Timeout, Undo,
 };
 use crate::planner::{Restart, Situation};
 
@@ -141,9 +141,13 @@ pub(in crate::planner) fn plan_expansion(
         // A file system may not use a few more blocks.
         let growing = claims.iter().filter(|claim| claim.capacity_bytes < Some(bytes - bytes / 50));
         let measured = growing.filter_map(|claim| {
-            Some(ResizeCheck::FileSystemGrown(ObjectRef::of(&claim.meta), own_usage(situation, claim)?.capacity_bytes))
+            Some(Check::Claim(
+                ObjectRef::of(&claim.meta),
+                ClaimIs::GrownBeyond(own_usage(situation, claim)?.capacity_bytes),
+            ))
         });
-        let ensures = refs.iter().cloned().map(ResizeCheck::Expanded).chain(measured).map(Check::Resize).collect();
+        let ensures =
+            refs.iter().cloned().map(|claim| Check::Claim(claim, ClaimIs::Expanded)).chain(measured).collect();
         let undo =
             Undo::Impossible { why: "a volume cannot shrink; `migrate --size` copies it to a smaller one".to_owned() };
         let timeout = Timeout::seconds(EXPANSION_SECONDS.saturating_add(storage.restart_after.duration().as_secs()));
@@ -180,15 +184,7 @@ pub(in crate::planner) fn needs_remount(situation: &Situation<'_>, storage: &Sto
         .is_some_and(|claim| matches!(claim.expansion(), Expansion::AwaitsNode { .. }) && is_mounted(situation, claim))
 }
 
-pub(super) fn judge_claim(situation: &Situation<'_>, claim: &ObjectRef, judge: impl Fn(&Claim) -> Verdict) -> Verdict {
-    match situation.snapshot.claim(&claim.uid) {
-        Known::Value(Some(found)) => judge(found),
-        Known::Value(None) => Verdict::broken(format!("pvc/{} was deleted", claim.name)),
-        Known::Unknown(why) => Verdict::unknown(why),
-    }
-}
-
-pub(super) fn is_expanded(situation: &Situation<'_>, storage: &StorageChange, claim: &Claim) -> Verdict {
+pub(in crate::planner) fn is_expanded(situation: &Situation<'_>, storage: &StorageChange, claim: &Claim) -> Verdict {
     let name = &claim.meta.name;
     let is_overdue = |since: Timestamp| {
         situation
@@ -217,7 +213,7 @@ pub(super) fn is_expanded(situation: &Situation<'_>, storage: &StorageChange, cl
     }
 }
 
-pub(super) fn has_grown(situation: &Situation<'_>, claim: &Claim, before: u64) -> Verdict {
+pub(in crate::planner) fn has_grown(situation: &Situation<'_>, claim: &Claim, before: u64) -> Verdict {
     let name = &claim.meta.name;
     match situation.snapshot.usage.iter().find(|usage| usage.claim == claim.name()) {
         _ if claim.expansion() != Expansion::Complete || !is_mounted(situation, claim) => Verdict::Holds,

@@ -11,15 +11,15 @@ use jiff::Timestamp;
 
 use super::objections::{check_not_deleting, check_required_reads, check_rollout};
 use super::{Action, Restart, Schedule, Situation};
-use crate::model::{Claim, ClaimPolicy, ClaimTemplate, Objection, PodName, Rule, Verdict};
+use crate::model::{Claim, ClaimPolicy, ClaimTemplate, Objection, PodName, Rule};
 use crate::phrase::{kubectl, list, quantity};
 use crate::plan::{
-    AppliedWhen, Effect, Goal, OnFailure, Phase, Plan, RecreateStage, Recreation, ResizeCheck, ResizeEffect, Resized,
-    RestartKind, Reversal, RunId, Step, StorageChange, Timeout, Undo,
+    AppliedWhen, Effect, Goal, OnFailure, Phase, Plan, RecreateStage, Recreation, ResizeEffect, Resized, RestartKind,
+    Reversal, RunId, Step, StorageChange, Timeout, Undo,
 };
 pub use containers::{ContainerResize, ContainerSizes, resize_containers};
 pub use expansion::{Quota, check_quotas};
-pub(super) use expansion::{needs_remount, plan_expansion};
+pub(super) use expansion::{has_grown, is_expanded, needs_remount, plan_expansion};
 pub use fit::{check_fit, usage_probe};
 
 /// The timeout for a controller to react.
@@ -113,7 +113,7 @@ fn check_operator(
     let owner = situation.database.head.owner.as_ref().filter(|owner| owner.reverts && !owner.is_gitops)?;
     let objection = Rule::Owner
         .permanent(format!("managed by {} ({})", owner.title, owner.by))
-        .limit(&format!("the operator sets {setting}"));
+        .limit(format!("the operator sets {setting}"));
     Some(
         objection.hint(format!(
             "change {}",
@@ -243,18 +243,4 @@ pub fn storage_notes(situation: &Situation<'_>, kind: RestartKind, storage: &Sto
         None => format!("if there is a manifest, set {field} there: applying the old one fails"),
     });
     notes
-}
-
-/// Evaluates a condition of a resize.
-pub(super) fn judge(check: &ResizeCheck, plan: &Plan, situation: &Situation<'_>) -> Verdict {
-    match (check, plan.rolling().and_then(|rolling| rolling.storage.as_ref())) {
-        (ResizeCheck::NotDeleted, _) => Verdict::from_iter(check_not_deleting(situation)),
-        (ResizeCheck::Expanded(claim), Some(storage)) => {
-            expansion::judge_claim(situation, claim, |found| expansion::is_expanded(situation, storage, found))
-        }
-        (ResizeCheck::FileSystemGrown(claim, before), _) => {
-            expansion::judge_claim(situation, claim, |found| expansion::has_grown(situation, found, *before))
-        }
-        (ResizeCheck::Expanded(_), None) => Verdict::broken("the plan is not part of a resize"),
-    }
 }

@@ -17,11 +17,10 @@ use super::{Promote, Refusal, Situation, candidates, resize};
 use crate::analyze::facts::{PodState, Row};
 use crate::model::{
     Accepted, Known, Objection, ObjectionKind, Overrides, PodManagement, PodName, Resource, Role, Rule, SyncState,
-    Verdict,
 };
-use crate::plan::{ObjectRef, Plan, RestartCheck, RestartKind, Revert, RollingRestart, RunId};
-pub(super) use member::has_rejoined;
+use crate::plan::{ObjectRef, Plan, RestartKind, Revert, RollingRestart, RunId};
 pub(super) use rollout::hold_step;
+pub(super) use safety::recheck;
 
 /// A rolling restart, with the overrides that apply to each of its runs.
 #[derive(Clone, Debug)]
@@ -253,7 +252,9 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
             || one.rule == Rule::Pdb && has_switchover && actions.len() == 1
         };
         objections.extend(found.into_iter().filter(is_certain));
-if !is_healthy && !is_next { foreseen.extend(after_repairs()); }
+        if !is_healthy && !is_next {
+            foreseen.extend(after_repairs());
+        }
         let as_primary = is_primary(situation, row) && !has_switchover && !steps_down;
         actions.push(Action::Restart { pod: row.pod.clone(), as_primary });
     }
@@ -266,8 +267,15 @@ if !is_healthy && !is_next { foreseen.extend(after_repairs()); }
 
 /// What may speak against stopping a member once the others are repaired. It cannot be measured before, but an override must be shown.
 fn after_repairs() -> [Objection; 4] {
-let outage = "after the repairs, the others may be unable to work while a member restarts";
-[(Rule::LastCopy, outage), (Rule::Quorum, outage), (Rule::InSync, outage), (Rule::LastReplica, "after the repairs, the only replica may restart")].map(|(rule, measured)| rule.unknown(measured)) }
+    let outage = "after the repairs, the others may be unable to work while a member restarts";
+    [
+        (Rule::LastCopy, outage),
+        (Rule::Quorum, outage),
+        (Rule::InSync, outage),
+        (Rule::LastReplica, "after the repairs, the only replica may restart"),
+    ]
+    .map(|(rule, measured)| rule.unknown(measured))
+}
 
 /// Plans an action of [`outline`]; `None` for a switchover and a recreation, which need more than a snapshot.
 pub fn plan_action(
@@ -286,28 +294,6 @@ pub fn plan_action(
         Action::Switchover { .. } | Action::Recreate => return None,
     };
     Some(plan.with_step_timeout(restart.rolling.step_timeout))
-}
-
-/// Evaluates a condition of a rolling restart.
-pub(super) fn judge(check: &RestartCheck, plan: &Plan, situation: &Situation<'_>) -> Verdict {
-    match check {
-        RestartCheck::Safe { pod, state } => match plan.rolling().cloned() {
-            Some(rolling) => {
-                let restart = Restart { rolling, overrides: plan.overrides() };
-                Verdict::from_iter(safety::recheck(situation, &restart, pod, *state))
-            }
-            None => Verdict::broken("the plan is not part of a restart"),
-        },
-        RestartCheck::Terminating(pod) => member::is_terminating(situation, pod),
-        RestartCheck::NothingToReplace(pod) => member::has_nothing_to_replace(situation, pod),
-        RestartCheck::Replaced(pod) => member::is_replaced(situation, plan, pod),
-        RestartCheck::Rejoined(pod) => has_rejoined(situation, pod),
-        RestartCheck::Held { set, held } => rollout::judge_set(situation, set, |set| rollout::is_held(set, *held)),
-        RestartCheck::Revision { set, revision } => {
-            rollout::judge_set(situation, set, |set| rollout::has_revision(set, revision))
-        }
-        RestartCheck::Updated(set) => rollout::judge_set(situation, set, |set| rollout::is_updated(situation, set)),
-    }
 }
 
 /// The checks that do not depend on a member.

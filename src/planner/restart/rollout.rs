@@ -5,13 +5,12 @@ use jiff::Timestamp;
 use super::Restart;
 use crate::analyze::facts::{Head, PodState, Row};
 use crate::model::{
-    ContainerSpec, Objection, ObjectionKind, Phase, Pod, PodName, Resource, Rule, STRATEGY_ANNOTATION, UpdateStrategy,
-    Verdict, Workload,
+    ContainerSpec, Objection, ObjectionKind, Phase, Pod, PodName, Rule, STRATEGY_ANNOTATION, UpdateStrategy, Workload,
 };
 use crate::phrase::{kubectl, list};
 use crate::plan::{
-    self, AppliedWhen, Check, Effect, Goal, OnFailure, Plan, RestartCheck, RestartKind, RunId, Step, Timeout, Undo,
-    When, WorkloadRef,
+    self, AppliedWhen, Check, Effect, Goal, OnFailure, Plan, RestartKind, RunId, SetHas, Step, Timeout, Undo, When,
+    WorkloadRef,
 };
 use crate::planner::Situation;
 
@@ -47,14 +46,11 @@ pub(super) fn unheld<'a>(situation: &Situation<'a>, restart: &Restart) -> Vec<&'
 pub(in crate::planner) fn hold_step(set: &Workload, held: bool) -> Step {
     let set = WorkloadRef::of(set);
     let effect = |held| Effect::HoldRollout { set: set.clone(), held };
-    let check = |held| Check::Restart(RestartCheck::Held { set: set.clone(), held });
+    let check = |held| Check::Set(SetHas::Hold { set: set.clone(), held });
     let (undo, requires) = if held {
         (Undo::by(effect(false), AppliedWhen::Observed(check(false)), Vec::new()), Vec::new())
     } else {
-        (
-            Undo::NotNeeded { why: "no pod restarts".to_owned() },
-            vec![Check::Restart(RestartCheck::Updated(set.clone()))],
-        )
+        (Undo::NotNeeded { why: "no pod restarts".to_owned() }, vec![Check::Set(SetHas::UpdatedPods(set.clone()))])
     };
     Step { requires, ..Step::observed(effect(held), check(held), undo, TIMEOUT) }
 }
@@ -64,7 +60,7 @@ pub(super) fn hold_steps(situation: &Situation<'_>, restart: &Restart) -> Vec<St
     let revert = |workload: &Workload| {
         let (set, from) = (WorkloadRef::of(workload), workload.status.update_revision.clone());
         let to = target(restart, workload)?.clone();
-        let done = Check::Restart(RestartCheck::Revision { set: set.clone(), revision: to.clone() });
+        let done = Check::Set(SetHas::Revision { set: set.clone(), revision: to.clone() });
         let undo = Undo::NotNeeded { why: format!("no pod restarts; `rollout --to-revision {from}` returns") };
         let step = Step::observed(Effect::SetTemplate { set, from, to }, done, undo, TIMEOUT);
         Some(Step { when: When::UnlessApplied, ..step })
@@ -238,40 +234,4 @@ pub(super) fn stuck_hint(situation: &Situation<'_>, restart: &Restart, row: &Row
     let previous = known.find(|old| *old != new && !old.is_empty())?;
     let back = kubectl("stateful rollout {} --to-revision {} -n {}", &[&set.meta.name, previous, &set.meta.namespace]);
     Some(format!("correct the template and run `rollout` again, or go back with `{back}`"))
-}
-
-/// Evaluates a condition of a StatefulSet, once its controller has observed its latest change.
-pub(super) fn judge_set(situation: &Situation<'_>, set: &WorkloadRef, judge: impl Fn(&Workload) -> Verdict) -> Verdict {
-    match situation.snapshot.workloads.iter().find(|found| found.meta.uid == set.uid) {
-        Some(found) if found.is_observed() => judge(found),
-        Some(found) => Verdict::unknown(format!("the controller has not observed the change of {}", found.display())),
-        None => Verdict::broken(format!("statefulset/{} was deleted or recreated", set.name)),
-    }
-}
-
-pub(super) fn is_held(set: &Workload, held: bool) -> Verdict {
-    match (held, set.meta.annotations.contains_key(STRATEGY_ANNOTATION)) {
-        (true, _) if set.update == UpdateStrategy::OnDelete => Verdict::Holds,
-        (true, _) => Verdict::broken(format!("another user or controller reverted the strategy of {}", set.display())),
-        (false, false) => Verdict::Holds,
-        (false, true) => Verdict::not_yet(format!("{} still has OnDelete", set.display())),
-    }
-}
-
-pub(super) fn has_revision(set: &Workload, revision: &str) -> Verdict {
-    match &set.status.update_revision {
-        found if found == revision => Verdict::Holds,
-        found => Verdict::broken(format!("{} has revision {found}, not {revision}", set.display())),
-    }
-}
-
-pub(super) fn is_updated(situation: &Situation<'_>, set: &Workload) -> Verdict {
-    if let Some(gap) = situation.snapshot.gap(Resource::Pods) {
-        return Verdict::unknown(gap.to_string());
-    }
-    let is_outdated = |pod: &&Pod| pod.meta.deleting.is_none() && pod.revision() != Some(&set.status.update_revision);
-    situation.snapshot.pods_of(&[set]).into_iter().find(is_outdated).map_or(Verdict::Holds, |pod| {
-        let (name, rollout) = (&pod.meta.name, situation.command("rollout", ""));
-        Verdict::broken(format!("{name} has an old revision, and would restart whatever its role is: run `{rollout}`"))
-    })
 }

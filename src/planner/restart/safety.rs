@@ -6,6 +6,7 @@ use crate::analyze::{broken_reason, is_for_primary};
 use crate::model::{Code, Known, Objection, ObjectionKind, PodName, Role, Rule, SyncState, Verdict, Workload};
 use crate::plan::{ObjectRef, PlannedState, RestartKind};
 use crate::planner::Situation;
+use crate::planner::checks;
 use crate::planner::promote::{declare_hint, start_script};
 use crate::planner::stop::{Disruption, check_restart, concerns_new_pod, may_stop};
 
@@ -25,12 +26,12 @@ pub(super) fn is_repair(situation: &Situation<'_>, restart: &Restart, row: &Row)
 /// Whether a member is ready, and is not outside of its cluster.
 pub(super) fn works(situation: &Situation<'_>, row: &Row) -> bool {
     let is_outside =
-        row.role == Known::Value(Role::Detached) && member::has_rejoined(situation, &row.pod) != Verdict::Holds;
+        row.role == Known::Value(Role::Detached) && checks::has_rejoined(situation, &row.pod) != Verdict::Holds;
     row.state == PodState::Ready && !is_outside
 }
 
 /// Runs all checks again, immediately before a member is taken down.
-pub(super) fn recheck(
+pub(in crate::planner) fn recheck(
     situation: &Situation<'_>,
     restart: &Restart,
     pod: &ObjectRef,
@@ -81,7 +82,7 @@ pub(super) fn check_members(situation: &Situation<'_>, restart: &Restart, except
     }
     let check = |row: &Row| {
         let Objection { kind, measured: why, .. } =
-            member::is_ready(row).objection().or_else(|| member::has_rejoined(situation, &row.pod).objection())?;
+            checks::is_ready(row).objection().or_else(|| checks::has_rejoined(situation, &row.pod).objection())?;
         let is_broken =
             situation.pod(&row.pod).and_then(|pod| broken_reason(pod, situation.snapshot.taken_at)).is_some();
         let kind = if is_broken && kind == ObjectionKind::Transient { ObjectionKind::Permanent } else { kind };

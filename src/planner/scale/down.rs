@@ -5,10 +5,11 @@ use jiff::Timestamp;
 use super::objections::{self, check_data_kept, check_retention_policy, scale_down_objections};
 use crate::analyze::facts::{PodState, Row, RowClaim};
 use crate::engine::{Removal, RemovalRequest};
-use crate::model::{Known, NodeName, Objection, Overrides, PodName, Role, Rule, Snapshot, Verdict};
+use crate::model::{Known, NodeName, Objection, Overrides, PodName, Role, Rule};
 use crate::phrase::{bytes, count, kubectl};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, ObjectRef, Phase, Plan, RunId, Step, Timeout, Undo, UndoRules, When,
+    AppliedWhen, Check, ClaimIs, Effect, Goal, ObjectRef, Phase, Plan, PodIs, RunId, SafeTo, SetHas, Step, Timeout,
+    Undo, UndoRules, When,
 };
 use crate::planner::{Refusal, Situation, gitops};
 
@@ -148,10 +149,10 @@ fn removal_phases(situation: &Situation<'_>, request: &ScaleDown, row: &Row, rem
     };
     // During an interruption of the run, the member may have come back with new data.
     let still_removed = removed_when.iter().chain(after.iter().flat_map(|step| &step.ensures)).cloned();
-    let gone = pod.clone().map(|pod| Check::PodGone { pod });
+    let gone = pod.clone().map(|pod| Check::Pod(pod, PodIs::Deleted));
     let kept = remaining_claims_kept(situation, request.to);
     let safe: Vec<Check> =
-        [Check::Replicas { are: to }, kept.clone()].into_iter().chain(gone).chain(still_removed).collect();
+        [Check::Set(SetHas::Replicas(to)), kept.clone()].into_iter().chain(gone).chain(still_removed).collect();
     let mut scale = scale_step(situation, row, pod, removed_when, undo, to);
     scale.requires.extend(still_empty.map(|empty| Check::StillEmpty(Box::new(empty))));
     scale.requires.extend(request.delete_pvcs.then_some(kept));
@@ -160,7 +161,7 @@ fn removal_phases(situation: &Situation<'_>, request: &ScaleDown, row: &Row, rem
     // Such a member could only return as a new one, which may start a second primary or cluster. So its removal stays prepared.
     let barrier = Some("members without usable PVCs stay removed: `scale-up` adds them as new ones".to_owned());
     let for_good = Phase { undo: UndoRules { barrier, ..UndoRules::default() }, ..Phase::default() };
-    let (with_member, without_member) = ([Check::Replicas { are: to + 1 }], [Check::Replicas { are: to }]);
+    let (with_member, without_member) = ([Check::Set(SetHas::Replicas(to + 1))], [Check::Set(SetHas::Replicas(to))]);
     [
         Phase::of(before).holding(with_member.clone()),
         for_good.with([scale]).holding(with_member),
@@ -173,7 +174,7 @@ fn removal_phases(situation: &Situation<'_>, request: &ScaleDown, row: &Row, rem
 pub(in crate::planner) fn remaining_claims_kept(situation: &Situation<'_>, replicas: u32) -> Check {
     let remaining = situation.remaining(replicas).flat_map(|row| &row.claims).collect::<Vec<_>>();
     let claims = situation.snapshot.claims.iter().filter(|claim| remaining.iter().any(|row| row.name == claim.name()));
-    Check::ClaimsKept { claims: claims.map(|claim| ObjectRef::of(&claim.meta)).collect() }
+    Check::ClaimsKept(claims.map(|claim| ObjectRef::of(&claim.meta)).collect())
 }
 
 /// The PVCs from the templates. Any other PVC that the pod mounts is shared, or belongs to something else.
@@ -183,26 +184,13 @@ fn own_claims<'r>(situation: &Situation<'_>, row: &'r Row) -> Vec<&'r RowClaim> 
     row.claims.iter().filter(is_own).collect()
 }
 
-/// After a member has lost its volume, one that is removed or resynced next may have the last copy of the data.
-pub(in crate::planner) fn are_claims_kept(snapshot: &Snapshot, claims: &[ObjectRef]) -> Verdict {
-    let is_kept = |planned: &ObjectRef| match snapshot.claim(&planned.uid) {
-        Known::Value(Some(claim)) if claim.meta.deleting.is_none() => Verdict::Holds,
-        Known::Value(_) => Verdict::broken(format!(
-            "pvc/{} was deleted since the run started: another volume may have the only copy now; back it up before its member starts",
-            planned.name
-        )),
-        Known::Unknown(why) => Verdict::unknown(why),
-    };
-    claims.iter().map(is_kept).fold(Verdict::Holds, Verdict::and)
-}
-
 /// Scales up by one again, and waits for the member to rejoin.
 fn undo_by_scaling_up(to: u32, rejoined_when: Vec<Check>) -> Undo {
     let from = to + 1;
-    let ready = [Check::MinReplicas { are: from }, Check::Ready { ordinals: from }];
+    let ready = [Check::Set(SetHas::MinReplicas(from)), Check::Set(SetHas::ReadyPods(from))];
     Undo::by(
         Effect::SetReplicas { from: to, to: from },
-        AppliedWhen::Observed(Check::MinReplicas { are: from }),
+        AppliedWhen::Observed(Check::Set(SetHas::MinReplicas(from))),
         ready.into_iter().chain(rejoined_when).collect(),
     )
 }
@@ -217,14 +205,14 @@ fn scale_step(
 ) -> Step {
     let (from, grace) = (to + 1, situation.workload.template.grace_seconds);
     let grace = grace.and_then(|seconds| u64::try_from(seconds).ok()).unwrap_or(DEFAULT_GRACE_SECONDS);
-    let gone = pod.map(|pod| Check::PodGone { pod });
-    let ready = (to > 0).then_some(Check::Ready { ordinals: to });
-    let ensures = std::iter::once(Check::Replicas { are: to }).chain(gone).chain(ready).chain(removed_when);
+    let gone = pod.map(|pod| Check::Pod(pod, PodIs::Deleted));
+    let ready = (to > 0).then_some(Check::Set(SetHas::ReadyPods(to)));
+    let ensures = std::iter::once(Check::Set(SetHas::Replicas(to))).chain(gone).chain(ready).chain(removed_when);
     Step {
         when: When::Always,
-        requires: vec![Check::Replicas { are: from }, Check::SafeToRemove { pod: row.pod.clone() }],
+        requires: vec![Check::Set(SetHas::Replicas(from)), Check::Safe(SafeTo::Remove(row.pod.clone()))],
         effect: Effect::SetReplicas { from, to },
-        applied_when: AppliedWhen::Observed(Check::Replicas { are: to }),
+        applied_when: AppliedWhen::Observed(Check::Set(SetHas::Replicas(to))),
         ensures: ensures.collect(),
         undo,
         timeout: Timeout::seconds(grace + SLACK_SECONDS),
@@ -243,7 +231,7 @@ pub(in crate::planner) fn delete_claim_step(
         .iter()
         .find(|one| one.meta.namespace == *namespace && one.meta.name == claim.name.0)?;
     let claim_ref = ObjectRef::of(&found.meta);
-    let gone = Check::ClaimGone { claim: claim_ref.clone() };
+    let gone = Check::Claim(claim_ref.clone(), ClaimIs::Deleted);
     Some(Step {
         when: When::Always,
         requires,

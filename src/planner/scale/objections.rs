@@ -1,9 +1,12 @@
 //! Reasons to refuse a smaller StatefulSet: its controllers, its pods, and the roles and the disk space of the members that remain.
 
-use crate::analyze::find_diverged;
 use crate::analyze::facts::{PodState, Row, RowClaim};
+use crate::analyze::find_diverged;
 use crate::engine::Removal;
-use crate::model::{ClaimName, ClaimPolicy, Code, Finding, Known, Member, Needs, Objection, ObjectionKind, Overrides, Part, Pdb, PodName, Resource, Role, Rule, Severity};
+use crate::model::{
+    ClaimName, ClaimPolicy, Code, Finding, Known, Member, Needs, Objection, ObjectionKind, Overrides, Part, Pdb,
+    PodName, Resource, Role, Rule, Severity,
+};
 use crate::phrase::{bytes, count, kubectl};
 use crate::planner::Situation;
 use crate::planner::objections::{check_autoscalers, check_not_deleting, check_required_reads, check_rollout};

@@ -8,11 +8,13 @@ use crate::analyze::facts::{OrphanedClaim, Rollout};
 use crate::analyze::{is_primary_label, is_replica_label};
 use crate::engine::{Addition, AdditionRequest, OldVolume};
 use crate::model::{
-    Code, Known, Member, Objection, ObjectionKind, Overrides, PodName, Role, Rule, Severity, Verdict, fence_taint,
+    Code, Known, Objection, ObjectionKind, Overrides, PodName, Role, Rule, Severity, Verdict, fence_taint,
 };
-use crate::phrase::{bytes, list};
-use crate::plan::Phase;
-use crate::plan::{AppliedWhen, Check, Effect, Goal, ObjectRef, Plan, RunId, Step, Timeout, Undo, When};
+use crate::phrase::list;
+use crate::plan::{
+    AppliedWhen, Check, Effect, Goal, MemberIs, ObjectRef, Phase, Plan, RunId, SafeTo, SetHas, Step, Timeout, Undo,
+    When,
+};
 use crate::planner::promote::{self, clients};
 use crate::planner::{Refusal, Situation, gitops};
 
@@ -98,8 +100,8 @@ fn add_phases(
     let revision = &set.status.update_revision;
     let safe = |deletes_pvcs| {
         vec![
-            Check::Replicas { are: from },
-            Check::SafeToAdd { pod: pod.clone(), revision: revision.clone(), deletes_pvcs },
+            Check::Set(SetHas::Replicas(from)),
+            Check::Safe(SafeTo::Add { pod: pod.clone(), revision: revision.clone(), deletes_pvcs }),
         ]
     };
     let (mut requires, mut steps) = (safe(false), Vec::new());
@@ -108,28 +110,29 @@ fn add_phases(
         let own = claims.filter(|claim| orphaned.iter().any(|one| one.claim.name == claim.name()));
         let claims: Vec<_> = own.map(|claim| ObjectRef::of(&claim.meta)).collect();
         plan.claims.extend(claims.clone());
-        requires.push(Check::ClaimsKept { claims });
+        requires.push(Check::ClaimsKept(claims));
     } else {
         let requires = [safe(true), vec![remaining_claims_kept(situation, set.replicas)]].concat();
         steps.extend(orphaned.iter().filter_map(|one| delete_claim_step(situation, &one.claim, requires.clone())));
     }
     steps.extend(addition.before.into_iter().map(|step| Step { requires: requires.clone(), ..step }));
     let undo = Undo::Impossible { why: format!("{pod} may have data or a vote; `scale-down` removes it") };
-    let scale = Step::observed(Effect::SetReplicas { from, to }, Check::Replicas { are: to }, undo, CREATE_TIMEOUT);
-    let ensures = vec![Check::Replicas { are: to }, Check::Exist { pods: vec![pod.clone()] }];
+    let scale =
+        Step::observed(Effect::SetReplicas { from, to }, Check::Set(SetHas::Replicas(to)), undo, CREATE_TIMEOUT);
+    let ensures = vec![Check::Set(SetHas::Replicas(to)), Check::Set(SetHas::Pods(vec![pod.clone()]))];
     steps.push(Step { requires, ensures, ..scale });
-    plan.phases.push(Phase::of(steps).holding([Check::Replicas { are: from }]));
+    plan.phases.push(Phase::of(steps).holding([Check::Set(SetHas::Replicas(from))]));
     let after = addition.after.into_iter().map(|step| Step { timeout: JOIN_TIMEOUT, ..step });
     let wait = Step {
         when: When::Always,
         requires: Vec::new(),
         effect: Effect::Wait { description: format!("wait for {pod} to join") },
         applied_when: AppliedWhen::Idempotent,
-        ensures: vec![Check::Ready { ordinals: to }, Check::InSync { pod: pod.clone() }],
+        ensures: vec![Check::Set(SetHas::ReadyPods(to)), Check::Member(pod.clone(), MemberIs::InSync)],
         undo: Undo::NotNeeded { why: "waiting changes nothing".to_owned() },
         timeout: JOIN_TIMEOUT,
     };
-    plan.phases.push(Phase::of(after.chain([wait])).holding([Check::Replicas { are: to }]));
+    plan.phases.push(Phase::of(after.chain([wait])).holding([Check::Set(SetHas::Replicas(to))]));
 }
 
 /// The reasons against any new member: the current ones must be a healthy cluster, as after a scale-down.
@@ -268,52 +271,4 @@ pub(in crate::planner) fn recheck(
         Rule::Rollout.permanent("the pod template has changed").limit(rule)
     }));
     found
-}
-
-/// Judges [`Check::InSync`].
-pub(in crate::planner) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
-    let topology = &situation.topology;
-    let Some(member) = topology.member(pod) else { return Verdict::not_yet(format!("pod {pod} not found")) };
-    let differs =
-        |other: &&Member| other.system_id.as_ref().zip(member.system_id.as_ref()).is_some_and(|(id, own)| id != own);
-    if let Some(other) = topology.members.iter().find(differs) {
-        return Verdict::broken(format!("{pod} has the data of another cluster than {}", other.pod));
-    }
-    if let Some(finding) = topology.finding_about(pod, Code::ReplicaIncomplete) {
-        let is_certain = finding.severity == Severity::Critical;
-        return if is_certain { Verdict::broken(finding.message()) } else { Verdict::not_yet(finding.message()) };
-    }
-    let is_joining = |code| {
-        matches!(code, Code::MembersChanging | Code::PodWithoutMember | Code::SeparateCluster | Code::TwoPrimaries)
-    };
-    if let Some(finding) = topology.findings.iter().find(|finding| {
-        is_joining(finding.code) || finding.code == Code::ReplicationBroken && finding.subject.is_pod(pod)
-    }) {
-        return Verdict::not_yet(finding.message());
-    }
-    match &member.role {
-        Known::Unknown(_) if situation.engine.is_generic() => Verdict::Holds,
-        Known::Unknown(why) => Verdict::unknown(format!("the role of {pod} is unknown ({why})")),
-        Known::Value(Role::Detached) => Verdict::not_yet(format!("{pod} is not in the cluster yet")),
-        Known::Value(Role::Primary | Role::StandbyLeader) => Verdict::not_yet(format!("{pod} runs as a primary")),
-        Known::Value(Role::Replica) => has_caught_up(member, situation.max_lag_bytes),
-        Known::Value(Role::Peer) => Verdict::Holds,
-    }
-}
-
-fn has_caught_up(replica: &Member, max_lag_bytes: u64) -> Verdict {
-    let pod = &replica.pod;
-    let Some(lag) = &replica.lag else { return Verdict::not_yet(format!("{pod} does not replicate yet")) };
-    if replica.receiving == Some(Known::Value(false)) {
-        return Verdict::not_yet(format!("{pod} receives no changes"));
-    }
-    if replica.replay_paused {
-        return Verdict::not_yet(format!("{pod} has replay paused"));
-    }
-    match (&lag.bytes, lag.delay_ms.value()) {
-        (Known::Unknown(_), _) if lag.is_short_delay() => Verdict::Holds,
-        (Known::Value(lag), _) if *lag > max_lag_bytes => Verdict::not_yet(format!("{pod} is {} behind", bytes(*lag))),
-        (Known::Value(_), _) | (Known::Unknown(_), Some(0)) => Verdict::Holds,
-        (Known::Unknown(why), _) => Verdict::unknown(format!("the lag of {pod} is unknown ({why})")),
-    }
 }

@@ -2,11 +2,11 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::engines;
 use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::facts::leadership::is_disconnected;
 use crate::analyze::findings::storage::volumes::retained_member;
 use crate::engine::FollowEmpty;
+use crate::engines;
 use crate::model::{Code, Finding, Pod, Resource, Role, SUCCESSOR_LABEL, Severity, Topology, Volume};
 
 /// A migration makes a new PVC as well, so an older one than this is no sign of an empty member.

@@ -2,14 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::phrase;
-use crate::analyze::{Criteria, names};
-use crate::analyze::facts::context::{DatabaseContext, OrdinalContext};
-use crate::analyze::facts::leadership::{Divergence, Leadership, ReplicationState, is_disconnected, is_leader, is_receiving};
-use crate::model::{Code, DATABASE_ANNOTATION, Finding, Form, Member, Role, Severity, Topology, Variant, Wording};
-use super::slots;
 use super::responses::first_sync;
 use super::scaled_away::external_source;
+use super::slots;
+use crate::analyze::facts::context::{DatabaseContext, OrdinalContext};
+use crate::analyze::facts::leadership::{
+    Divergence, Leadership, ReplicationState, is_disconnected, is_leader, is_receiving,
+};
+use crate::analyze::{Criteria, names};
+use crate::model::{Code, DATABASE_ANNOTATION, Finding, Form, Member, Role, Severity, Topology, Variant, Wording};
+use crate::phrase;
 
 struct ReplicationCheck<'s, 'a> {
     database: &'s DatabaseContext<'a>,

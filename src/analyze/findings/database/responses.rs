@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::{engines, phrase};
-use crate::analyze::names;
 use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::facts::state::STARTUP_GRACE_SECONDS;
-use crate::model::{Answer, Code, Finding, Known, Member, Node, Obstacle, Recognised, Resource, Role, Severity, Subject, Topology};
+use crate::analyze::names;
+use crate::model::{
+    Answer, Code, Finding, Known, Member, Node, Obstacle, Recognised, Resource, Role, Severity, Subject, Topology,
+};
+use crate::{engines, phrase};
 
 /// Findings about a database because of which members do not serve.
 const EXPLAIN_IDLE_MEMBERS: [Code; 4] =

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::engines;
-use crate::analyze::facts::role_reset;
 use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::facts::index::selects_labels;
-use crate::analyze::facts::route::{POD_NAME_LABEL, is_for_writes, is_named_for_reads, is_primary_label, is_rather_for_writes, is_role_key, self};
+use crate::analyze::facts::role_reset;
+use crate::analyze::facts::route::{
+    self, POD_NAME_LABEL, is_for_writes, is_named_for_reads, is_primary_label, is_rather_for_writes, is_role_key,
+};
+use crate::engines;
 use crate::model::{Change, Code, Command, Finding, Role, Service, Severity, Subject, Topology, Verb};
 
 pub(crate) fn find(
@@ -88,7 +90,8 @@ fn was_route(
         let members =
             database.sets.iter().flat_map(|set| set.desired_ordinals().map(move |one| (one, set.labels_of(one))));
         let (own, others): (Vec<_>, Vec<_>) = members.partition(|(one, _)| one.name.as_str() == pod);
-own.first().is_some_and(|(_, labels)| route::leads_only_to(service, labels, others.iter().map(|(_, labels)| *labels)))
+        own.first()
+            .is_some_and(|(_, labels)| route::leads_only_to(service, labels, others.iter().map(|(_, labels)| *labels)))
     };
     if replica.ordinal != context.workload.first_ordinal
         || is_named_for_reads(service)
@@ -224,9 +227,3 @@ fn misrouted_finding(
         _ => finding.next(context.read(Verb::Describe, "service {}", &[&name])),
     }
 }
-
-
-
-
-
-

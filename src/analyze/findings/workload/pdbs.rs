@@ -52,7 +52,9 @@ fn has_pdb_for_role(context: &SetContext<'_>) -> bool {
 /// The command that creates a PDB, if the StatefulSet's selector can be written on a command line.
 fn create_pdb_command(context: &SetContext<'_>) -> Option<Command> {
     let (name, selector) = (&context.workload.meta.name, &context.workload.selector);
-    let is_plain = !selector.labels.is_empty() && selector.expressions.is_empty();
+    let mut words = selector.labels.iter().flat_map(|(key, value)| [key, value]);
+    let is_plain =
+        !selector.labels.is_empty() && words.all(|word| phrase::is_plain(word)) && selector.expressions.is_empty();
     is_plain.then(|| context.change(Change::CreatePdb { name: name.clone(), selector: selector.labels.clone() }))
 }
 

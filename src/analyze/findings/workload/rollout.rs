@@ -1,11 +1,13 @@
 //! Findings about a rollout, and about the StatefulSet itself.
 
-use crate::{engines, phrase};
-use crate::analyze::names;
-use crate::analyze::facts::{Rollout, owners};
 use crate::analyze::facts::context::{OrdinalContext, SetContext};
 use crate::analyze::facts::revisions::{find_blocking_pod, is_outdated, is_updated};
-use crate::model::{Change, Code, Command, Finding, Remedy, Request, Resource, Severity, Topology, UpdateStrategy, Verb};
+use crate::analyze::facts::{Rollout, owners};
+use crate::analyze::names;
+use crate::model::{
+    Change, Code, Command, Finding, Remedy, Request, Resource, Severity, Topology, UpdateStrategy, Verb,
+};
+use crate::{engines, phrase};
 
 /// The first ordinal that is updated: the partition counts from the StatefulSet's first ordinal.
 fn first_updated(context: &SetContext<'_>, partition: u32) -> u32 {

@@ -23,6 +23,7 @@ use crate::engine::{DataLoss, FailedPrimary, MemberServer, Promotion, Rejoin};
 use crate::engines::redis::operations;
 use crate::engines::redis::server::{Server, Upstream};
 use crate::model::{Known, Objection, Rule, Workload, is_at};
+use crate::plan::RouteIs;
 use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Timeout, Undo};
 
 /// Timeout for starting a helper pod and writing one line.
@@ -269,5 +270,5 @@ fn demote(from: &str, to: &MemberServer, host: &str, port: &str) -> Step {
         REPLICATION_TIMEOUT,
     );
     // `kubectl apply` may have reverted the selector of a Service.
-    Step { requires: vec![Check::NoWritesRouted { pod: from.into() }], ..demote }
+    Step { requires: vec![Check::Route(RouteIs::Avoiding(from.into()))], ..demote }
 }

@@ -61,9 +61,9 @@ fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
         ["allocation of replicas is enabled", "cluster health is green", "db-2 is ready on node-4", "3 pods are ready"]
     );
     // The undo in its order: the member returns to its node, rejoins, and then the setting is restored.
-    assert_eq!(describe_undo(&plan.step(4).unwrap()), is_member);
+    assert_eq!(describe_undo(plan.step(4).unwrap()), is_member);
     assert_eq!(
-        describe_undo(&plan.step(3).unwrap()),
+        describe_undo(plan.step(3).unwrap()),
         ["allocation of replicas is enabled", "cluster health is green", "3 pods are ready"]
     );
 }

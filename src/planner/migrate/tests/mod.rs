@@ -144,12 +144,12 @@ fn each_reason_to_refuse_has_its_code() {
             cluster.set().update = UpdateStrategy::RollingUpdate { partition: 1, max_unavailable: None };
         }),
         ("ephemeral", |cluster| {
-let volume = EphemeralVolume { name: "cache".to_owned(), kind: EphemeralKind::HostPath };
+            let volume = EphemeralVolume { name: "cache".to_owned(), kind: EphemeralKind::HostPath };
             cluster.set().template.ephemeral_volumes = vec![volume];
         }),
         ("pdb", |cluster| cluster.snapshot.pdbs.push(mk_pdb("second", 1))),
         ("pdb", |cluster| cluster.snapshot.pdbs[0].disruptions_allowed = 0),
-        ("memberDown", |cluster| cluster.not_ready(1)),
+        ("lastReplica", |cluster| cluster.not_ready(1)),
         ("node", |cluster| cluster.node_down(2)),
         ("claim", |cluster| {
             let mut other = mk_pod("report", 0, "node-3");
@@ -290,7 +290,7 @@ fn a_cordon_does_not_hide_that_the_other_replica_may_be_behind() {
 fn a_former_primary_does_not_return_to_its_volume_if_another_member_is_the_primary() {
     let cluster = cluster(|_| ());
     let mut plan = plan_migration(&cluster, "db-2", &Migrate::default()).unwrap();
-    let verdict = |plan: &Plan| crate::planner::judge::is_not_replaced(&situation(&cluster), plan, &"db-2".into());
+    let verdict = |plan: &Plan| crate::planner::checks::is_not_replaced(&situation(&cluster), plan, &"db-2".into());
     assert_eq!(verdict(&plan), Verdict::Holds, "it runs as a replica, and keeps its volume");
     for check in [crate::plan::VolumeChoice::Old, crate::plan::VolumeChoice::New] {
         plan.volume = Some(check);

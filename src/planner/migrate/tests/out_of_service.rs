@@ -7,6 +7,9 @@ use crate::model::{
     Allow, Heartbeat, Known, Meta, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, ObjectionKind, Overrides,
     OwnerReference, Resource, StrandedPod, Taint, Toleration, Verdict,
 };
+use crate::plan::NodeIs;
+use crate::plan::PodIs;
+use crate::plan::SetHas;
 use crate::plan::{Check, Effect, JournalEntry, JournalEvent, Plan, Run, RunId, Undo};
 use crate::planner::migrate::{Migrate, finish};
 use crate::planner::{judge, undo};
@@ -60,7 +63,9 @@ fn a_node_without_heartbeat_is_tainted_once_its_name_was_typed() {
             .iter()
             .all(|check| check.required_reads().everything && check.required_reads().attachments)
     );
-    let Check::Reattached { from, volumes, .. } = &plan.step(1).unwrap().ensures[0] else { panic!("{plan:?}") };
+    let Check::Pod(_, PodIs::Reattached { from, volumes, .. }) = &plan.step(1).unwrap().ensures[0] else {
+        panic!("{plan:?}")
+    };
     assert_eq!((from.name.as_str(), volumes[0].name.as_str()), ("node-3", "pv-2"));
     let notes = plan.notes.join("; ");
     for description in ["node-3 has sent no heartbeat for 95 s", "--finish", "the taint deletes no other pod on node-3"]
@@ -212,7 +217,7 @@ fn the_notes_warn_of_a_second_primary_and_of_volumes_that_cannot_be_detached() {
     let both = notes(|cluster| cluster.not_ready(1));
     assert!(both.contains("db-1 is not ready: this plan waits only for the migrated member"), "{both}");
     let waits = plan(&cluster_with_node_off(|cluster| cluster.not_ready(1))).step(1).unwrap().ensures.clone();
-    assert!(!waits.iter().any(|check| matches!(check, Check::Ready { .. })), "{waits:?}");
+    assert!(!waits.iter().any(|check| matches!(check, Check::Set(SetHas::ReadyPods(_)))), "{waits:?}");
 }
 
 #[test]
@@ -286,7 +291,7 @@ fn cleanup_removes_the_taint_once_the_node_has_been_ready_for_a_while() {
     assert!(
         matches!(&plan.step(0).unwrap().effect, Effect::OutOfService { tainted: false, node, .. } if node.name == "node-3")
     );
-    assert!(matches!(plan.step(0).unwrap().requires[0], Check::NodeStable { .. }));
+    assert!(matches!(plan.step(0).unwrap().requires[0], Check::Node(_, NodeIs::Stable)));
     assert!(matches!(plan.step(0).unwrap().undo, Undo::NotNeeded { .. }));
     let messages = |seconds, change| objection_messages(&finish_after(seconds, change).unwrap_err());
     assert_eq!(messages(12, |_| ()), ["node: node/node-3 has been ready for 12 s"]);

@@ -9,6 +9,8 @@ use crate::model::{
     Namespace, Node, NodeName, NodeTerm, Overrides, Resource, Selector, Taint, Toleration, UpdateStrategy, Volume,
     ZONE_LABEL,
 };
+use crate::plan::MemberIs;
+use crate::plan::PodIs;
 use crate::plan::{Check, Effect, Goal, JournalEntry, JournalEvent, Plan, Progress, RequiredReads, Run, RunId};
 use crate::planner::migrate::{Migrate, Strategy, finish};
 use crate::planner::{Refusal, undo};
@@ -162,7 +164,7 @@ fn each_reason_to_refuse_is_named() {
             let toleration = Toleration { key: cordon, operator: "Exists".to_owned(), ..Toleration::default() };
             cluster.set().template.scheduling.tolerations = vec![toleration];
         }),
-        ("notReady: db-2 is not ready", |cluster| cluster.not_ready(2)),
+        ("movedUnready: db-2 is not ready", |cluster| cluster.not_ready(2)),
         ("onDelete: the update strategy is OnDelete", |cluster| cluster.set().update = UpdateStrategy::OnDelete),
         ("pdb: 2 PDBs cover the pods: db, second", |cluster| {
             cluster.snapshot.pdbs.push(mk_pdb("second", 1));
@@ -333,9 +335,9 @@ fn a_pinned_volume_is_copied_and_the_other_one_is_reattached() {
     assert_eq!(relocation.claims.iter().map(|one| one.claim.name.as_str()).collect::<Vec<_>>(), ["data-db-2"]);
     assert_eq!(relocation.claims[0].bytes, 20 * GIB);
     let wait = plan.steps().nth_back(1).expect("a wait");
-    let Check::Reattached { to, volumes, .. } = &wait.ensures[0] else { panic!("{:?}", wait.ensures) };
+    let Check::Pod(_, PodIs::Reattached { to, volumes, .. }) = &wait.ensures[0] else { panic!("{:?}", wait.ensures) };
     assert_eq!((to.as_ref().map(NodeName::as_str), volumes[0].name.as_str()), (Some("node-4"), "pv-2"));
-    assert!(matches!(wait.ensures[1], Check::RunsOn { .. }));
+    assert!(matches!(wait.ensures[1], Check::Member(_, MemberIs::RunningOn { .. })));
     let notes = plan.notes.join("; ");
     assert!(notes.contains("data-db-2 (20Gi) is copied") && notes.contains("log-db-2 is reattached"), "{notes}");
 }
@@ -382,4 +384,3 @@ fn there_is_nothing_to_clean_up_after_reattaching() {
         ["nothing: db-2 has no old volume: its volumes are reattached, not copied"]
     );
 }
-

@@ -1,12 +1,16 @@
 //! Members that start with empty volumes: reasons to refuse, the plan, its undo, and a node that is off.
 
+use super::reattach::{network, objection_messages};
+use super::{cluster, situation, stages};
 use crate::analyze::tests::build::{Change, TestCluster, ago, mk_service};
 use crate::model::{Allow, Heartbeat, Known, PodName, Role, Rule, Verdict};
+use crate::plan::MemberIs;
+use crate::plan::NodeIs;
+use crate::plan::PodIs;
+use crate::plan::VolumeIs;
 use crate::plan::{Check, Effect, Goal, JournalEntry, JournalEvent, Plan, Run, RunId};
-use crate::planner::{Refusal, Situation, judge, undo};
 use crate::planner::migrate::{Migrate, Strategy, migrate};
-use super::{cluster, situation, stages};
-use super::reattach::{network, objection_messages};
+use crate::planner::{Refusal, Situation, judge, undo};
 
 fn plan_with_engine(cluster: &TestCluster, engine: &str, member: &str, request: &Migrate) -> Result<Plan, Refusal> {
     let situation = Situation { engine: crate::engines::by_name(engine).expect("an engine"), ..situation(cluster) };
@@ -113,7 +117,8 @@ fn undo_returns_to_the_old_volume_as_long_as_it_exists() {
     );
     let kept = |cluster: &TestCluster| judge(&back.step(0).unwrap().requires[..1], &back, &cluster.snapshot);
     assert_eq!(kept(&cluster), Verdict::Holds);
-    let Check::WhileOnNode { node, .. } = &back.step(0).unwrap().requires[2] else { panic!("{needs:?}") };
+    let Check::Unless { exception, .. } = &back.step(0).unwrap().requires[2] else { panic!("{needs:?}") };
+    let Check::Member(_, MemberIs::Evicted { node, .. }) = &**exception else { panic!("{needs:?}") };
     let replicating = |cluster: &TestCluster| judge(&back.step(0).unwrap().requires[2..3], &back, &cluster.snapshot);
     let sources = |cluster: &TestCluster| judge(&back.step(0).unwrap().requires[3..], &back, &cluster.snapshot);
     assert_eq!(sources(&cluster), Verdict::Holds);
@@ -145,8 +150,8 @@ fn a_member_on_a_dead_node_is_rebuilt_without_eviction() {
     let plan = plan_migration(&cluster_with_node_off(|_| ()));
     assert_eq!(stages(&plan), ["Protect", "Prepare", "taint", "Reserve", "Swap", "Finalize"], "no eviction");
     assert_eq!((plan.confirmations.len(), plan.confirmations[0].word.as_str(), plan.downtime()), (1, "node-3", None));
-    assert!(matches!(plan.step(2).unwrap().requires[1], Check::NodeUnreachable { .. }));
-    assert!(matches!(plan.step(3).unwrap().requires[0], Check::PodGone { .. }));
+    assert!(matches!(plan.step(2).unwrap().requires[1], Check::Node(_, NodeIs::SilentSince(_))));
+    assert!(matches!(plan.step(3).unwrap().requires[0], Check::Pod(_, PodIs::Deleted)));
     let refused = plan_with_engine(
         &cluster_with_node_off(|_| ()),
         "redis",
@@ -167,7 +172,7 @@ fn a_member_on_a_dead_node_is_rebuilt_without_eviction() {
 fn a_member_does_not_return_to_a_volume_on_a_dead_node() {
     let plan = plan_migration(&cluster(|_| ()));
     let Effect::Relocate { relocation, .. } = &plan.step(0).unwrap().effect else { panic!("{plan:?}") };
-    let checks = [Check::VolumeReachable { volume: relocation.claims[0].volume.clone() }];
+    let checks = [Check::Volume(relocation.claims[0].volume.clone(), VolumeIs::Reachable)];
     let holds = |change: Change| judge(&checks, &plan, &cluster(change).snapshot) == Verdict::Holds;
     assert!(holds(|_| ()) && !holds(|cluster| cluster.node_down(2)));
 }

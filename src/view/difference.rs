@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::{Check, Goal, Plan, Step, Undo};
 use crate::model::Accepted;
+use crate::plan::{Check, Goal, Plan, Step, Undo};
 
 /// How an element of a plan changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ChangeKind {
+pub(super) enum ChangeKind {
     /// It was replaced, or has another value.
     Changed,
     /// It was added.
@@ -20,11 +20,11 @@ pub enum ChangeKind {
 
 /// One difference between two plans.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Difference {
+pub(super) struct Difference {
     /// How the element changed.
-    pub kind: ChangeKind,
+    pub(super) kind: ChangeKind,
     /// The description of the change, on one line.
-    pub description: String,
+    pub(super) description: String,
 }
 
 impl Difference {
@@ -34,7 +34,7 @@ impl Difference {
 }
 
 /// Lists the differences between two plans for the same StatefulSet: replicas first, then objects, steps and notes.
-pub fn differences(before: &Plan, now: &Plan) -> Vec<Difference> {
+pub(super) fn differences(before: &Plan, now: &Plan) -> Vec<Difference> {
     let mut found = Vec::new();
     found.extend(diff_goal(&before.goal, &now.goal));
     if before.engine != now.engine {
@@ -83,11 +83,16 @@ fn collect(value: &Value, uids: &mut BTreeMap<String, String>) {
     match value {
         Value::Object(fields) => {
             for (kind, inner) in fields {
-                let text = |key: &str| inner.get(key).and_then(Value::as_str);
-                match (text("name"), text("uid")) {
-                    (Some(name), Some(uid)) => _ = uids.insert(format!("{}/{name}", resource(kind)), uid.to_owned()),
-                    _ => collect(inner, uids),
+                // A check about an object is a pair with that object first.
+                let object = inner
+                    .get(0)
+                    .filter(|_| ["pod", "claim", "volume", "node"].contains(&kind.as_str()))
+                    .unwrap_or(inner);
+                let text = |key: &str| object.get(key).and_then(Value::as_str);
+                if let (Some(name), Some(uid)) = (text("name"), text("uid")) {
+                    uids.insert(format!("{}/{name}", resource(kind)), uid.to_owned());
                 }
+                collect(inner, uids);
             }
         }
         Value::Array(items) => items.iter().for_each(|item| collect(item, uids)),
@@ -173,6 +178,8 @@ fn diff_notes(before: &Plan, now: &Plan) -> Vec<Difference> {
 
 #[cfg(test)]
 mod tests {
+    use crate::plan::PodIs;
+    use crate::plan::SetHas;
     use jiff::Timestamp;
 
     use super::*;
@@ -181,10 +188,10 @@ mod tests {
     fn step(from: u32, pod: &str, uid: &str) -> Step {
         Step {
             when: When::Always,
-            requires: vec![Check::Replicas { are: from }],
+            requires: vec![Check::Set(SetHas::Replicas(from))],
             effect: Effect::SetReplicas { from, to: from - 1 },
             applied_when: AppliedWhen::Idempotent,
-            ensures: vec![Check::PodGone { pod: ObjectRef { name: pod.to_owned(), uid: uid.into() } }],
+            ensures: vec![Check::Pod(ObjectRef { name: pod.to_owned(), uid: uid.into() }, PodIs::Deleted)],
             undo: Undo::NotNeeded { why: "a test".to_owned() },
             timeout: Timeout::seconds(60),
         }
@@ -256,7 +263,7 @@ mod tests {
     fn changed_conditions_and_timeouts_of_a_step_are_reported() {
         let before = plan(3, vec![step(3, "db-2", "a")], &[]);
         let mut other = step(3, "db-2", "a");
-        other.ensures.push(Check::Ready { ordinals: 2 });
+        other.ensures.push(Check::Set(SetHas::ReadyPods(2)));
         other.timeout = Timeout::seconds(90);
         let now = plan(3, vec![other], &[]);
         let step = "Changed: step \"scale from 3 to 2 replicas\"";
@@ -268,7 +275,7 @@ mod tests {
     fn every_difference_between_steps_is_reported() {
         let before = plan(3, vec![step(3, "db-2", "a")], &[]);
         let mut other = step(3, "db-2", "a");
-        other.applied_when = AppliedWhen::Observed(Check::Replicas { are: 9 });
+        other.applied_when = AppliedWhen::Observed(Check::Set(SetHas::Replicas(9)));
         let now = plan(3, vec![other], &[]);
         assert_eq!(describe_differences(&before, &now).len(), 1);
     }
