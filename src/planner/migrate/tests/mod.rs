@@ -160,7 +160,7 @@ fn each_reason_to_refuse_has_its_code() {
             cluster.node(2).meta.labels.insert("kubernetes.io/arch".to_owned(), "s390x".to_owned());
         }),
         ("notRead", |cluster| cluster.gap(Resource::Volumes, "forbidden")),
-        ("owner", |cluster| {
+        ("operator", |cluster| {
             cluster.set().meta.owners = vec![OwnerReference {
                 api_version: "elasticsearch.k8s.elastic.co/v1".to_owned(),
                 kind: "Elasticsearch".to_owned(),
