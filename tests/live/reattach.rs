@@ -115,8 +115,9 @@ fn a_primary_switches_over_first(namespace: &Namespace) {
 
 fn the_migration_after_a_switchover_is_resumed(namespace: &Namespace) {
     let report = namespace.until_ready("db", 3);
-    let primary =
-        rows(&report).iter().find(|row| row["role"]["value"] == "primary").expect("a primary")["pod"].as_str().unwrap();
+    let primary = rows(&report).iter().find(|row| row["role"]["value"] == "primary").expect("a primary")["pod"]
+        .as_str()
+        .expect("a name");
     let source = Node::new(&node_of(&report, primary));
     let _uncordoned = source.uncordoned_at_end();
     let mut asked = Running::at_terminal(namespace, &["migrate", primary]);
