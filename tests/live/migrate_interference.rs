@@ -84,9 +84,9 @@ impl Case<'_> {
         if let Some(action) = finding["options"][0]["action"].as_str().filter(|action| action.contains("override")) {
             let command = action.split('`').nth(1).unwrap_or("no command");
             let refusal = self.of.namespace.stateful(&[command, "web", "--yes"]).stderr;
-            let named = refusal.split_once(&format!("`{command} --allow ")).map_or("no override", |(_, named)| named);
+            let named = refusal.split_once(&format!("`{command} --volume ")).map_or("no override", |(_, named)| named);
             let check = named.split('`').next().unwrap_or_default();
-            return Some([command, "web", "--allow", check, "--yes"].map(str::to_owned).into());
+            return Some([command, "web", "--volume", check, "--yes"].map(str::to_owned).into());
         }
         let words =
             finding["next"].as_str().unwrap_or("no command").split(' ').skip(2).take_while(|word| *word != "-n");

@@ -163,9 +163,9 @@ impl Case {
         let needs_override = self.scene.status("db").to_string().contains("needs an override");
         let mut output = self.follow(&command);
         if needs_override {
-            let (_, named) = output.stderr.split_once(&format!("`{} --allow ", command[0])).expect("an override");
+            let (_, named) = output.stderr.split_once(&format!("`{} --volume ", command[0])).expect("an override");
             let check = named.split('`').next().unwrap_or_default();
-            output = self.follow(&[command, vec![format!("--allow={check}")]].concat());
+            output = self.follow(&[command, vec![format!("--volume={check}")]].concat());
         }
         assert_eq!((output.code, self.suggestion()), (Some(0), None));
     }

@@ -130,7 +130,7 @@ impl Cluster {
             Some(found) if found["spec"]["volumeName"].is_null() => true,
             Some(found) => {
                 found["status"]["phase"] == "Bound"
-                    && self.volume_of(claim).is_some_and(|volume| node_of(volume) == name)
+                    && self.volume_of(claim).is_some_and(|volume| node_of(volume).is_null() || node_of(volume) == name)
             }
             None => false,
         };

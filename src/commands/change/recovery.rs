@@ -35,7 +35,9 @@ impl Change<'_> {
             .extend(scope.map_err(|failure| failure.hint(abandon_hint(&journals.workload, journals.location)))?);
         // The step that needs this has named the member when the run stopped.
         let roles = Rule::NotPromoted.unknown("a member that does not respond may have been promoted");
-        plan.accepted.extend(overrides.accept([roles]).unwrap_or_default());
+        if plan.phases.iter().any(|phase| !phase.holds_after_absence.is_empty()) {
+            plan.accepted.extend(overrides.accept([roles]).unwrap_or_default());
+        }
         let draw = |screen: &Screen| self.stored_plan(&plan, run, journals, screen) + "\n" + &plan::run(run, screen);
         if let Some(dry_run) = self.args.dry_run {
             return self.show(&run.plan, draw, dry_run).await;
