@@ -184,7 +184,7 @@ fn a_replica_whose_node_is_off_is_rebuilt_on_another_node() {
     );
     proves("a replica whose node is off was rebuilt on another one, and its old volume is kept");
 
-    let undo = namespace.stateful(&["undo", "redis", "--yes", "--volume", "old"]);
+    let undo = namespace.stateful(&["undo", "redis", "--yes", "--allow", "split-brain"]);
     assert!(undo.code == 4 && undo.stderr.contains("the member could not start"), "{undo:?}");
 
     drop(dead);

@@ -60,9 +60,9 @@ fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
     }
     proves("3 -> 2: both sentinels no longer list node-read-1, and still list each other and the replica");
 
-    let down = ["scale-down", "node-read", "--replicas", "0", "--to-zero", "--allow", "redundancy"];
+    let down = ["scale-down", "node-read", "--replicas", "0", "--to-zero"];
     namespace.refuses(&down, &["1 sentinel of 2 would remain", "the quorum of 2"]);
-    proves("a sentinel that is needed for the quorum is not removed");
+    proves("a sentinel that is needed for the quorum is not removed without an override");
 
     namespace.changes(&["undo", "node", "--yes"]);
     namespace.until("node", "node-read-1 is back", |report| is_healthy(report, "node-0"));
