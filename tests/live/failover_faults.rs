@@ -101,9 +101,9 @@ fn a_failover_leaves_out_an_unreachable_replica_and_a_switchover_avoids_a_long_b
     let db = Database::start(POSTGRES, "absent");
     let replica = freeze(&db.namespace, "db-2", |name, _| name == "postgres");
     db.with_unresponsive("db-0", || {
-        let failover = "promote db --failover --accept-loss any --probe-timeout 2s --allow data-loss";
+        let failover = "promote db --failover --accept-loss any --probe-timeout 2s";
         assert!(db.try_run(failover).stderr.contains("db-2 cannot be reached"));
-        db.run(&format!("{failover},unreachable"));
+        db.run(&format!("{failover} --allow data-loss"));
     });
     assert_eq!(
         db.namespace.sql("db-1", "SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'db_2'").trim(),
