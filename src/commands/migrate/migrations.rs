@@ -1,6 +1,7 @@
 //! The migrations of one command, and its sequences in which each plan is confirmed by itself.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
 
 use super::Member;
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
@@ -9,10 +10,14 @@ use crate::commands::plan_input::PlanInput;
 use crate::execute::Interrupt;
 use crate::failure::Failure;
 use crate::journal::Journals;
+use crate::model::Objection;
 use crate::model::{Overrides, PodName, Workload, parse_ordinal};
 use crate::phrase::list;
 use crate::plan::{MigrateOptions, Plan, Sequence, WorkloadRef};
 use crate::planner::Migrate;
+
+/// How long a member that was in the plan may be refused: PDBs and replicas need a moment after the one before.
+pub(super) const SETTLE_TIME: Duration = Duration::from_secs(60);
 
 /// The settings that all migrations of a command share.
 pub(in crate::commands) struct Migrations<'a> {
@@ -152,8 +157,18 @@ impl Runs for Tasks<'_> {
             };
             let build_plan =
                 async || Ok(Plan { part_of: part_of.clone(), ..unless_interrupted(interrupt, plan()).await? });
-            if let Some(approved) = Box::pin(member.change.approve(journals, build_plan)).await? {
-                return Ok(Next::Run(Box::new(approved)));
+            let is_transient = |refusal: &Failure| {
+                !refusal.objections.is_empty() && !refusal.objections.iter().any(Objection::is_lasting)
+            };
+            match Box::pin(member.change.approve(journals, build_plan)).await {
+                Ok(Some(approved)) => return Ok(Next::Run(Box::new(approved))),
+                Ok(None) => {}
+                // The pod of the old primary becomes ready a moment after its switchover.
+                Err(refusal) if matches!(task, Task::Migration) && is_transient(&refusal) => {
+                    self.queue.push_front((pod, task));
+                    return Ok(Next::Wait { refusal, timeout: SETTLE_TIME });
+                }
+                Err(failure) => return Err(failure),
             }
         }
         Ok(Next::Done)

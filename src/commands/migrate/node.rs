@@ -1,8 +1,8 @@
 //! `migrate --off-node`: one confirmation for all members on a node. They move one at a time, each planned again when it is due.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
+use super::migrations::SETTLE_TIME;
 use super::{Member, Migrations};
 use crate::analyze::facts::{NodeIndex, Reach};
 use crate::cluster::Scope;
@@ -16,9 +16,6 @@ use crate::phrase::{count, kubectl, list};
 use crate::plan::{Consent, Effect, Evacuation, Goal, Plan, Sequence};
 use crate::planner::Migrate;
 use crate::view::restart::{Action, Outline};
-
-/// How long a member that was in the plan may be refused: PDBs and replicas need a moment after the one before.
-const SETTLE_TIME: Duration = Duration::from_secs(60);
 
 impl Migrations<'_> {
     /// Migrates all members on a node. Refused ones are skipped and listed at the end; any other failure stops the command.
