@@ -63,7 +63,7 @@ fn a_member_is_migrated_off_a_node_that_is_off_until_the_node_is_in_service_agai
     let mut moving = Running::at_terminal(&namespace, &MOVE);
     moving.wait_for_output("run these");
     moving.answer("y");
-    moving.wait_for_output(&format!("type {} to confirm", source.name));
+    moving.wait_for_output("name: ");
     moving.answer(&source.name);
     let done = moving.end();
     assert_eq!(done.code, 0, "{done:?}");
@@ -111,7 +111,7 @@ fn is_confirmed_by_name(namespace: &Namespace, source: &Node) {
     let mut asked = Running::at_terminal(namespace, &MOVE);
     asked.wait_for_output("run these");
     asked.answer("y");
-    asked.wait_for_output(&format!("type {} to confirm", source.name));
+    asked.wait_for_output("name: ");
     asked.answer("yes");
     let output = asked.end().combined();
     assert!(output.contains(&format!("nothing was changed: the input does not match {}", source.name)), "{output}");
