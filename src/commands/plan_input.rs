@@ -18,8 +18,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, unfinished_recreations};
 use crate::model::{DATABASE_ANNOTATION, Namespace, Obstacle, PodName, Snapshot, Workload, WorkloadName};
 use crate::phrase::{kubectl, list};
-use crate::plan::Plan;
-use crate::plan::{RequiredReads, Timeout, WorkloadRef};
+use crate::plan::{Plan, RequiredReads, Timeout, WorkloadRef};
 use crate::planner::Situation;
 
 /// The flags of every command that makes a plan.

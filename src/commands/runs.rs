@@ -5,8 +5,7 @@ use super::change::{Change, ChangeArgs};
 use super::journal_args::{JournalArgs, journal_failure, resume_hint, warn_unreadable_journals};
 use super::migrate::Migrations;
 use super::namespace_args::parse_names;
-use super::plan_input::find_database;
-use super::plan_input::find_workload;
+use super::plan_input::{find_database, find_workload};
 use crate::cluster::Cluster;
 use crate::collect::read_statefulsets;
 use crate::execute::Interrupt;
@@ -14,8 +13,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::journal::{self, JournalLocation, Journals, StoredRun, StoredRuns};
 use crate::model::Rule;
 use crate::phrase::{self, kubectl};
-use crate::plan::{Goal, Run, RunStatus, Stage, VolumeChoice, WorkloadRef};
-use crate::plan::{Plan, Sequence};
+use crate::plan::{Goal, Plan, Run, RunStatus, Sequence, Stage, VolumeChoice, WorkloadRef};
 use crate::ui::{Ui, Written};
 use crate::view::plan::{self, Detail};
 use crate::view::{Layout, Screen, history};
@@ -138,13 +136,6 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
     }
     let continues = !run.is_unfinished() || change.applies_changes() && !matches!(run.plan.goal, Goal::Undo { .. });
     let Some(sequence) = run.plan.part_of.as_ref().filter(|_| continues) else {
-        if run.plan.goal == Goal::Snapshot && change.applies_changes() {
-            return Err(Failure::new(
-                FailureKind::Stopped,
-                "the snapshots are ready, but the change itself has not started",
-            )
-            .hint("repeat its command, without --snapshot"));
-        }
         return Ok(());
     };
     if let Some(part) = sequence.foreign_part().filter(|_| !is_trusted) {

@@ -10,8 +10,7 @@ use crate::model::{
     Workload,
 };
 use crate::phrase::count;
-use crate::plan::SafeTo;
-use crate::plan::{AppliedWhen, Check, Effect, Operation, Step, Undo};
+use crate::plan::{AppliedWhen, Check, Effect, Operation, SafeTo, Step, Undo};
 
 /// The output of the probes, as text and parsed.
 pub struct ProbeAnswers<'a> {

@@ -13,8 +13,7 @@ use super::{
 use crate::cluster::{ClusterError, Stopwatch};
 use crate::journal::Journal;
 use crate::model::{Measure, Objection, ObjectionKind, Snapshot, Verdict};
-use crate::plan::RolesHave;
-use crate::plan::{Amount, Check, Event, Plan, RequiredReads, Step, Timeout};
+use crate::plan::{Amount, Check, Event, Plan, RequiredReads, RolesHave, Step, Timeout};
 use crate::planner;
 
 /// How long a read may take in addition to its probes. After a longer one, its first answers are outdated.

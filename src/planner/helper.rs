@@ -2,8 +2,7 @@
 
 use crate::engine::Rejoin;
 use crate::model::{ContainerName, PodName, helper_pod_name};
-use crate::plan::HelperIs;
-use crate::plan::{Check, Effect, HelperPod, ObjectRef, Step, Timeout, Undo};
+use crate::plan::{Check, Effect, HelperIs, HelperPod, ObjectRef, Step, Timeout, Undo};
 
 /// The timeout for the pod to stop.
 const STOP_TIMEOUT: Timeout = Timeout::seconds(120);

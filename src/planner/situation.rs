@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 
+use crate::analyze::facts::route::Routes;
 use crate::analyze::facts::{Facts, Head, NodeIndex, PodState, Row};
 use crate::analyze::{Analysis, Criteria};
 use crate::engine::{Engine, ProbeAnswers, RemovalRequest};
@@ -24,6 +25,7 @@ pub struct Situation<'a> {
     /// The facts of the StatefulSet, with the rows of the whole database.
     pub(super) database: Facts,
     pub(super) nodes: NodeIndex<'a>,
+    pub(super) routes: Routes<'a>,
     pub(super) topology: Topology,
     pub(super) engine: &'static Engine,
     /// The container given with `--container`.
@@ -37,7 +39,7 @@ impl<'a> Situation<'a> {
         let workload = snapshot.workloads.iter().find(|workload| workload.meta.uid == *uid)?;
         let sets = snapshot.database_of(workload);
         let analysed = Analysis::new(snapshot, criteria).database(&sets);
-        let sets = sets.into_iter().zip(analysed.sets.iter().map(|set| set.head.clone())).collect();
+        let heads = sets.iter().copied().zip(analysed.sets.iter().map(|set| set.head.clone())).collect();
         let (mut database, topology) = analysed.seen_from(uid)?;
         let (engine, recognised) = engines::recognise(workload, criteria.engine.as_deref());
         // `status` shows a system without the engine's client as generic. That is a guess, and must not lift the engine's checks.
@@ -46,7 +48,22 @@ impl<'a> Situation<'a> {
         }
         let max_lag_bytes = criteria.max_lag_bytes;
         let nodes = NodeIndex::new(&snapshot.nodes);
-        Some(Self { snapshot, workload, sets, database, nodes, topology, engine, container, max_lag_bytes })
+        let routes = Routes::default();
+        let mut situation = Self {
+            snapshot,
+            workload,
+            sets: heads,
+            database,
+            nodes,
+            routes,
+            topology,
+            engine,
+            container,
+            max_lag_bytes,
+        };
+        let members = situation.database.rows.iter().filter(|row| row.wanted).map(|row| row.pod.clone());
+        situation.routes = Routes::of(snapshot, &sets, members, situation.is_sharded());
+        Some(situation)
     }
 
     /// Makes a plan without notes. The caller adds the phases.

@@ -16,12 +16,13 @@ const MIN_STEP_TIMEOUT: Timeout = Timeout::seconds(10 * 60);
 pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     let guards = || run.undo_rules().flat_map(|rules| &rules.requires).cloned();
     let (mut steps, mut notes) = (Vec::new(), Vec::new());
+    let is_protected = run.plan.stage(Stage::Protect).is_some_and(|(step, _)| run.progress(step) == Progress::Done);
     for (index, step, rules) in reverse_order(run) {
         let may_restore_claim =
             matches!((&step.undo, &step.effect), (Undo::PointOfNoReturn { .. }, Effect::Relocate { .. }));
         let when = match run.progress(index) {
             // Another user may have deleted a PVC, so the undo of a copy always starts with the check that the member has its volumes.
-            Progress::Waiting if may_restore_claim && run.progress(0) == Progress::Done => When::Always,
+            Progress::Waiting if may_restore_claim && is_protected => When::Always,
             Progress::Waiting => continue,
             // It may or may not have been applied.
             Progress::Began => When::UnlessApplied,

@@ -357,7 +357,7 @@ fn a_resize_continues_after_its_resumed_snapshots() {
 }
 
 #[test]
-fn resumed_snapshots_are_not_reported_as_the_whole_change() {
+fn a_change_that_is_interrupted_during_its_snapshots_is_resumed_as_a_whole() {
     let scene = with_larger_revision();
     add_snapshot_class(&scene);
     let running = scene.start(&["scale-down", "q", "--by", "1", "--allow", "data-loss", "--yes", "--snapshot"]);
@@ -366,5 +366,5 @@ fn resumed_snapshots_are_not_reported_as_the_whole_change() {
     for name in scene.names("volumesnapshots") {
         scene.patch(&format!("volumesnapshots/{name}"), json!({"status": {"readyToUse": true}}));
     }
-    assert!(scene.run(&["resume", "q", "--yes"]).expect_exit(5).contains("has not started"));
+    assert!(scene.run(&["resume", "q", "--yes"]).expect_exit(0).contains("scale-down 3 -> 2 done"));
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::index::Index;
 use super::reach::Reach;
+use super::route::Routes;
 use super::{PodState, state};
 use crate::model::{
     Change, Claim, ClaimName, ClaimTemplate, Command, Node, Pdb, Pod, PodName, Request, Resource, RunState, Service,
@@ -57,6 +58,13 @@ impl<'a> DatabaseContext<'a> {
             };
             Some((set, ordinal?))
         })
+    }
+
+    /// How clients would find each member, in a database without shards.
+    pub(crate) fn routes(&self) -> Routes<'a> {
+        let sets: Vec<_> = self.sets.iter().map(|set| set.workload).collect();
+        let members = self.ordinals().filter(|one| one.wanted).map(|one| one.name.clone());
+        Routes::of(self.first().index.snapshot(), &sets, members, false)
     }
 
     /// The sum of `spec.replicas`.

@@ -161,6 +161,10 @@ impl<'a> Index<'a> {
         self.snapshot.runs.as_deref()
     }
 
+    pub(super) fn snapshot(&self) -> &'a Snapshot {
+        self.snapshot
+    }
+
     pub(crate) fn gaps(&self) -> &'a [Gap] {
         &self.snapshot.gaps
     }

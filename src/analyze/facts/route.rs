@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::index::selects_labels;
-use crate::model::WRITES_ANNOTATION;
-use crate::model::{AddressList, Endpoint, Known, Pod, Resource, Service, Snapshot, Workload};
+use crate::model::{
+    AddressList, Endpoint, Known, Meta, Pod, PodName, Resource, Service, Snapshot, WRITES_ANNOTATION, Workload,
+};
 
 /// The label by which a Service can select a single pod.
 pub(crate) const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
@@ -20,6 +21,8 @@ const REPLICA_ROLES: [&str; 6] = ["replica", "replicas", "read", "secondary", "s
 
 /// The Services that lead to one member as the primary.
 pub struct Route<'a> {
+    /// Those that select it and no other member, whatever they are meant for.
+    pub exclusive: Vec<&'a Service>,
     /// Those that select it by its name, and can be pointed to another member. `kubectl apply` or an abandoned run may have left one at a replica.
     pub repointable: Vec<&'a Service>,
     /// Those that select it by a role label, or list its address. The label or the address can move to another member.
@@ -28,70 +31,116 @@ pub struct Route<'a> {
     pub fixed: Vec<&'a Service>,
 }
 
-/// The members of a database, seen from its primary. One without a pod has the name and the labels that it would get.
-pub struct Members<'m> {
-    pub sets: &'m [&'m Workload],
-    pub primary: &'m Pod,
-    pub others: &'m [Pod],
-    pub is_sharded: bool,
+/// The route to each member of a database, if it were the primary.
+#[derive(Default)]
+pub struct Routes<'a> {
+    by_member: BTreeMap<PodName, Route<'a>>,
+    /// Why the Services could not be read.
+    gap: Option<&'a str>,
 }
 
-impl<'a> Route<'a> {
-    /// Finds the route; unknown if the Services could not be read.
-    pub fn of(snapshot: &'a Snapshot, members: &Members<'_>) -> Known<Self> {
+impl<'a> Routes<'a> {
+    /// `sets` are the StatefulSets of one database, and `members` its ordinals in range.
+    pub fn of(
+        snapshot: &'a Snapshot,
+        sets: &[&Workload],
+        members: impl Iterator<Item = PodName>,
+        is_sharded: bool,
+    ) -> Self {
         if let Some(gap) = snapshot.gap(Resource::Services) {
-            return Known::unknown(gap.why.clone());
+            return Self { gap: Some(&gap.why), ..Self::default() };
         }
-        let Members { sets, primary, others, is_sharded } = *members;
-        let services: Vec<_> =
-            snapshot.services.iter().filter(|one| one.meta.namespace == primary.meta.namespace).collect();
-        let set_of = |pod: &str| sets.iter().find(|set| set.ordinal_of(pod).is_some());
-        let named = |service: &'a Service| service.selector.get(POD_NAME_LABEL).filter(|pod| set_of(pod).is_some());
+        let pods = snapshot.pods_of(sets);
+        let with_pod = |name: PodName| {
+            let set = *sets.iter().find(|set| set.ordinal_of(name.as_str()).is_some())?;
+            let pod = pods.iter().find(|pod| pod.meta.name == name.0).map(|pod| (*pod).clone());
+            Some((set, pod.unwrap_or_else(|| future_pod(set, &name))))
+        };
+        let members: Vec<_> = members.filter_map(with_pod).collect();
+        let is_near = |service: &&Service| sets.iter().any(|set| set.meta.namespace == service.meta.namespace);
+        let services = snapshot.services.iter().filter(is_near).collect();
+        let database = Database { snapshot, services, sets, members: &members, is_sharded };
+        Self {
+            by_member: members.iter().map(|(set, pod)| (pod.name(), database.route_to(set, pod))).collect(),
+            gap: None,
+        }
+    }
+
+    /// The Services for writes that select a member by its name.
+    pub fn repointable(&self) -> impl Iterator<Item = &'a Service> {
+        self.by_member.values().flat_map(|route| route.repointable.iter().copied())
+    }
+
+    /// Unknown if the Services could not be read, and for a name that is no member.
+    pub fn to(&self, member: &PodName) -> Known<&Route<'a>> {
+        self.by_member.get(member).map_or_else(|| Known::unknown(self.gap.unwrap_or("it is no member")), Known::Value)
+    }
+}
+
+/// A member without a pod, with the name and the labels that it would get.
+pub fn future_pod(set: &Workload, member: &PodName) -> Pod {
+    let mut labels = set.template.labels.clone();
+    labels.insert(POD_NAME_LABEL.to_owned(), member.0.clone());
+    let meta = Meta { name: member.0.clone(), namespace: set.meta.namespace.clone(), labels, ..Meta::default() };
+    Pod { meta, ..Pod::default() }
+}
+
+struct Database<'a, 'm> {
+    snapshot: &'a Snapshot,
+    /// Those of its namespace.
+    services: Vec<&'a Service>,
+    sets: &'m [&'m Workload],
+    members: &'m [(&'m Workload, Pod)],
+    is_sharded: bool,
+}
+
+impl<'a> Database<'a, '_> {
+    fn route_to(&self, set: &Workload, primary: &Pod) -> Route<'a> {
+        let Self { snapshot, sets, is_sharded, .. } = *self;
+        let services = || self.services.iter().copied();
+        let others = || self.members.iter().map(|(_, pod)| pod).filter(|pod| pod.meta.name != primary.meta.name);
+        let is_member = |pod: &&String| sets.iter().any(|set| set.ordinal_of(pod).is_some());
+        let named = |service: &'a Service| service.selector.get(POD_NAME_LABEL).filter(is_member);
         // Without a name that says so, a Service for one pod is meant for writes if no other member has one.
-        let is_the_only_one = services.iter().filter_map(|one| named(one)).all(|pod| *pod == primary.meta.name);
+        let is_the_only_one = services().filter_map(named).all(|pod| *pod == primary.meta.name);
         let is_repointable = |service: &&'a Service| match named(service) {
             Some(pod) if *pod == primary.meta.name => is_for_writes(service) || is_the_only_one,
             Some(_) => is_for_writes(service) && !is_sharded,
             None => false,
         };
-        let set = set_of(&primary.meta.name);
-        let is_fixed = |service: &Service| set.is_some_and(|set| selects_labels(service, &set.template.labels));
+        let is_fixed = |service: &Service| selects_labels(service, &set.template.labels);
         let is_movable = |service: &&Service| {
             let mut labels = service.selector.iter().filter(|(key, _)| !is_in_selector(sets.iter().copied(), key));
             let by_label = labels.any(|(key, value)| is_primary_label(key, value))
                 && selects_labels(service, &primary.meta.labels);
-            !is_fixed(service)
-                && (by_label || others.iter().any(|to| address_list(snapshot, service, primary, to).is_some()))
+            let by_address = || others().any(|to| address_list(snapshot, service, primary, to).is_some());
+            !is_fixed(service) && (by_label || service.selector.is_empty() && by_address())
         };
-        let mut route = Self {
-            repointable: services.iter().copied().filter(is_repointable).collect(),
-            movable: services.iter().copied().filter(is_movable).collect(),
+        let is_exclusive = |service: &&Service| {
+            selects_labels(service, &primary.meta.labels)
+                && !others().any(|pod| selects_labels(service, &pod.meta.labels))
+        };
+        let mut route = Route {
+            exclusive: services().filter(is_exclusive).collect(),
+            repointable: services().filter(is_repointable).collect(),
+            movable: services().filter(is_movable).collect(),
             fixed: Vec::new(),
         };
         let is_for_writers = |service: &&Service| {
             // Beside a Service for writes, the governing one only gives the pods their names.
-            let only_gives_names = route.can_follow() && set.is_some_and(|set| gives_names(service, set));
-            let others = others.iter().map(|pod| &pod.meta.labels);
-            is_fixed(service)
-                && leads_only_to(service, &primary.meta.labels, others)
-                && !only_gives_names
-                && !is_named_for_reads(service)
+            let only_gives_names = route.can_follow() && gives_names(service, set);
+            is_fixed(service) && !only_gives_names && !is_named_for_reads(service)
         };
-        route.fixed = services.into_iter().filter(is_for_writers).collect();
-        Known::Value(route)
+        route.fixed = route.exclusive.iter().copied().filter(is_for_writers).collect();
+        route
     }
+}
 
+impl Route<'_> {
     /// Whether some clients can be sent to another member.
     pub fn can_follow(&self) -> bool {
         !self.repointable.is_empty() || !self.movable.is_empty()
     }
-}
-
-type Labels = BTreeMap<String, String>;
-
-/// Whether a Service selects one member and none of the others.
-pub fn leads_only_to<'l>(service: &Service, member: &Labels, mut others: impl Iterator<Item = &'l Labels>) -> bool {
-    selects_labels(service, member) && !others.any(|labels| selects_labels(service, labels))
 }
 
 /// Whether a Service is the governing one of a StatefulSet, and has no address for clients.

@@ -136,7 +136,9 @@ impl Change<'_> {
     {
         let mut journals = self.context.journals(self.cluster, workload, &self.args.journal_args).await;
         let Some(approved) = Box::pin(self.approve(&mut journals, build_plan)).await? else { return Ok(()) };
-        self.run_plan(&approved, &journals, &Interrupt::default()).await
+        let journal =
+            Box::pin(journals.open(approved.plan().clone(), None)).await.map_err(|error| journal_failure(&error))?;
+        Box::pin(self.run_steps(&approved, journal, &journals, &Interrupt::default())).await
     }
 
     /// Shows a plan and asks for confirmation, until the confirmed plan is the current one; `None` in a dry run.
@@ -148,7 +150,7 @@ impl Change<'_> {
     where
         F: AsyncFn() -> Result<Plan, Failure>,
     {
-        let build_plan = async || self.complete(Box::pin(build_plan()).await?);
+        let build_plan = async || self.complete(self.with_snapshots(Box::pin(build_plan()).await?).await?);
         // Check for an unfinished run before planning: its partial changes could cause a misleading refusal.
         let cluster_unreadable = self.ensure_no_unfinished_run(journals, None).await?;
         warn_unreadable_journals(&self.context.ui, cluster_unreadable.as_deref());
@@ -158,17 +160,15 @@ impl Change<'_> {
             self.ensure_no_unfinished_run(journals, None).await?;
         }
         self.check_permissions(&plan, journals).await?;
-        let mut snapshots = self.plan_snapshots(&plan).await?;
+
         // Only here: a dry run makes every check of the real run.
         if let Some(dry_run) = self.args.dry_run {
-            Box::pin(self.show(&plan, |screen| self.draw(snapshots.as_ref(), &plan, screen), dry_run)).await?;
+            Box::pin(self.show(&plan, |screen| plan::plan(&plan, self.args.detail(), screen), dry_run)).await?;
             return Ok(None);
         }
         loop {
-            let consent = self.confirm_plan(&plan, |screen| self.draw(snapshots.as_ref(), &plan, screen))?;
-            if let Some(snapshots) = snapshots.take() {
-                self.run_plan(&snapshots.approve(consent), journals, &Interrupt::default()).await?;
-            }
+            let consent = self.confirm_plan(&plan, |screen| plan::plan(&plan, self.args.detail(), screen))?;
+
             // Plan again, because the cluster may have changed while the prompt was open.
             let fresh = build_plan().await?;
             if fresh.is_equivalent(&plan) {
@@ -178,23 +178,6 @@ impl Change<'_> {
             self.report_plan_changes(&plan, &fresh)?;
             plan = fresh;
         }
-    }
-
-    /// Opens the journal of a new run, and runs it.
-    async fn run_plan(
-        &self,
-        approved: &Approved,
-        journals: &Journals<'_>,
-        interrupt: &Interrupt,
-    ) -> Result<(), Failure> {
-        let journal =
-            Box::pin(journals.open(approved.plan().clone(), None)).await.map_err(|error| journal_failure(&error))?;
-        Box::pin(self.run_steps(approved, journal, journals, interrupt)).await
-    }
-
-    fn draw(&self, snapshots: Option<&Plan>, main: &Plan, screen: &Screen) -> String {
-        let plans = snapshots.into_iter().chain([main]);
-        plans.map(|one| plan::plan(one, self.args.detail(), screen)).collect::<Vec<_>>().join("\nthen the ")
     }
 
     /// Adds the flags that apply to every plan, and checks that it may run.

@@ -1,4 +1,4 @@
-//! `--snapshot`: a run of its own between the confirmation of a plan and its first change.
+//! `--snapshot`: the first step of a plan, or the first run of a sequence.
 
 use jiff::SignedDuration;
 
@@ -7,14 +7,29 @@ use crate::execute::effects::volume_snapshots;
 use crate::failure::Failure;
 use crate::model::HELPER_LABEL;
 use crate::phrase::kubectl;
-use crate::plan::{Effect, Goal, Phase, Plan, Step, Timeout, Undo};
+use crate::plan::{Effect, Goal, Phase, Plan, RunId, Step, Timeout, Undo};
 
 /// The first snapshot of a cloud disk copies all its data.
 const TIMEOUT: Timeout = Timeout::seconds(6 * 60 * 60);
 
 impl Change<'_> {
-    /// Plans the snapshots before a plan, if the user has asked for them: of a migrated member, or else of all members.
-    pub(in crate::commands) async fn plan_snapshots(&self, plan: &Plan) -> Result<Option<Plan>, Failure> {
+    /// Puts the snapshots in front of a plan, if the user has asked for them. Its own steps check their conditions again afterwards.
+    pub(super) async fn with_snapshots(&self, mut plan: Plan) -> Result<Plan, Failure> {
+        if let Some(snapshots) = self.snapshots(&plan, plan.id.clone()).await? {
+            plan.phases.splice(..0, snapshots.phases);
+            plan.notes.extend(snapshots.notes);
+            plan.interim_notes.extend([snapshots.summary].into_iter().chain(snapshots.interim_notes));
+        }
+        Ok(plan)
+    }
+
+    /// Plans the snapshots as a run before the `first` one of a sequence, if the user has asked for them.
+    pub(in crate::commands) async fn plan_snapshots(&self, first: &Plan) -> Result<Option<Plan>, Failure> {
+        // Runs of the same second are sorted by their IDs.
+        self.snapshots(first, run_id(first.made_at - SignedDuration::from_millis(1))).await
+    }
+
+    async fn snapshots(&self, plan: &Plan, id: RunId) -> Result<Option<Plan>, Failure> {
         if !self.snapshot {
             return Ok(None);
         }
@@ -32,8 +47,7 @@ impl Change<'_> {
         });
         let effect = Effect::SnapshotClaims { claims: claims.collect::<Result<_, _>>()? };
         let step = Step::idempotent(effect, Undo::NotNeeded { why: "the snapshots are kept".to_owned() }, TIMEOUT);
-        // Runs of the same second are sorted by their IDs.
-        let id = run_id(plan.made_at - SignedDuration::from_millis(1));
+
         let namespace = &plan.workload.namespace;
         let select = |verb: &str| kubectl("{} volumesnapshots -l {}={} -n {}", &[&verb, &HELPER_LABEL, &id, namespace]);
         let sets: Vec<String> = plan

@@ -6,8 +6,7 @@ use crate::engines::tests::{
     shown_states, without_pod,
 };
 use crate::model::{Code, ContainerSpec, Known, Pod, ProbeOutput, Role, Severity, Topology, Verdict, Workload};
-use crate::plan::SafeTo;
-use crate::plan::{Check, Effect, EngineCheck, Step, Undo};
+use crate::plan::{Check, Effect, EngineCheck, SafeTo, Step, Undo};
 
 fn pods() -> [Pod; 3] {
     ["os-1", "os-2", "os-3"].map(pod)

@@ -7,9 +7,7 @@ use crate::engine::{
     Addition, AdditionRequest, MemberServer, OldVolume, ProbeAnswers, Rebuild, RebuildRequest, Rejoin,
 };
 use crate::model::{Objection, PodName, Role, Rule, Topology, Uid};
-use crate::plan::RolesHave;
-use crate::plan::SetHas;
-use crate::plan::{AppliedWhen, Check, ObjectRef, Step, Undo, When};
+use crate::plan::{AppliedWhen, Check, ObjectRef, RolesHave, SetHas, Step, Undo, When};
 
 /// Plans the addition of a standby.
 pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {

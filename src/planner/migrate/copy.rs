@@ -8,11 +8,9 @@ use super::{
 use crate::engine::FollowEmpty;
 use crate::model::{Node, NodeName, Objection, Rule};
 use crate::phrase::{bytes, kubectl, quantity};
-use crate::plan::MemberIs;
-use crate::plan::SetHas;
 use crate::plan::{
-    AppliedWhen, Check, Effect, NewVolume, ObjectRef, Outage, Phase, RelocatedClaim, Relocation, RelocationNode,
-    Reversal, Stage, Step, Timeout, Undo, UndoRules, When,
+    AppliedWhen, Check, Effect, MemberIs, NewVolume, ObjectRef, Outage, Phase, RelocatedClaim, Relocation,
+    RelocationNode, Reversal, SetHas, Stage, Step, Timeout, Undo, UndoRules, When,
 };
 use crate::planner::Situation;
 

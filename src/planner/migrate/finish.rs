@@ -9,11 +9,10 @@ use crate::model::{
     Volume,
 };
 use crate::phrase::{bytes, duration, kubectl};
-use crate::plan::MemberIs;
-use crate::plan::NodeIs;
-use crate::plan::Phase;
-use crate::plan::VolumeIs;
-use crate::plan::{AppliedWhen, Check, Effect, Goal, ObjectRef, Plan, RunId, Step, Timeout, Undo, When};
+use crate::plan::{
+    AppliedWhen, Check, Effect, Goal, MemberIs, NodeIs, ObjectRef, Phase, Plan, RunId, Step, Timeout, Undo, VolumeIs,
+    When,
+};
 use crate::planner::checks::has_rejoined;
 use crate::planner::{Refusal, Situation};
 

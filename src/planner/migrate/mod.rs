@@ -23,15 +23,10 @@ use jiff::Timestamp;
 use super::objections::node_off_unconfirmed;
 use super::{Refusal, Situation};
 use crate::model::{ClaimPolicy, EphemeralKind, Node, NodeName, Overrides, PodName, Role, Rule};
-use crate::plan::MemberIs;
-use crate::plan::NodeIs;
-use crate::plan::RolesHave;
-use crate::plan::SafeTo;
-use crate::plan::SetHas;
 pub use crate::plan::Strategy;
 use crate::plan::{
-    AppliedWhen, Check, Confirmation, CopyOptions, Effect, Goal, ObjectRef, OnFailure, Outage, Phase, Plan, RunId,
-    Step, Timeout, Undo, UndoRules, VolumeChange, VolumeChoice, When,
+    AppliedWhen, Check, Confirmation, CopyOptions, Effect, Goal, MemberIs, NodeIs, ObjectRef, OnFailure, Outage, Phase,
+    Plan, RolesHave, RunId, SafeTo, SetHas, Step, Timeout, Undo, UndoRules, VolumeChange, VolumeChoice, When,
 };
 pub(super) use finish::check_node_stable;
 pub use finish::finish;

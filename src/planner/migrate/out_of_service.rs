@@ -6,10 +6,7 @@ use super::{MemberVolumes, Migrate, MoveSteps, all_healthy, fit, reattach_notes,
 use crate::analyze::facts::PodState;
 use crate::model::{Node, NodeName, PodName, StrandedPod};
 use crate::phrase::{agree, kubectl, list};
-use crate::plan::NodeIs;
-use crate::plan::Phase;
-use crate::plan::SafeTo;
-use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, NodeIs, ObjectRef, Phase, SafeTo, Step, Timeout, Undo, When};
 use crate::planner::Situation;
 use crate::planner::objections::node_off_confirmation;
 

@@ -3,8 +3,7 @@
 use super::{Migrate, Strategy, fit, target};
 use crate::analyze::facts::Row;
 use crate::model::{Attachment, Claim, Gap, Node, NodeName, Objection, PodName, Resource, Rule, Snapshot, Volume};
-use crate::plan::PodIs;
-use crate::plan::{Check, ObjectRef, Relocation};
+use crate::plan::{Check, ObjectRef, PodIs, Relocation};
 use crate::planner::Situation;
 
 /// The resources that every migration must be able to read.

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::analyze::facts::route::{Members, Route, address_list, gives_names, is_in_selector};
+use crate::analyze::facts::route::{Route, address_list, future_pod, gives_names, is_in_selector};
 use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, selects_labels};
 use crate::engine::MemberServer;
 use crate::model::{AddressList, Known, Meta, Objection, Pod, PodName, Resource, Rule, Service, Snapshot, Verdict};
 use crate::phrase::kubectl;
-use crate::plan::PodIs;
-use crate::plan::RouteIs;
-use crate::plan::{AppliedWhen, Check, Effect, EndpointTarget, Goal, ObjectRef, Plan, Step, Timeout, Undo, When};
+use crate::plan::{
+    AppliedWhen, Check, Effect, EndpointTarget, Goal, ObjectRef, Plan, PodIs, RouteIs, Step, Timeout, Undo, When,
+};
 use crate::planner::{Situation, gitops};
 
 /// Timeout for a change of a label or selector, which is one request.
@@ -95,7 +95,7 @@ pub(in crate::planner) fn plan_routing(
     let selectorless: Vec<&Service> = services.iter().filter(has_no_selector).copied().collect();
     let mut redirected = Vec::new();
     if let (Some(from), Some(candidate)) = (from, candidate)
-        && let Known::Value(route) = route_to(situation, from)
+        && let Known::Value(route) = situation.routes.to(&from.name())
     {
         for service in &route.repointable {
             clients.steps.extend(update_selector_step(service, candidate));
@@ -113,7 +113,7 @@ pub(in crate::planner) fn plan_routing(
             }
             clients.steps.extend(swap_label_steps(key, from, candidate));
         }
-        clients.objections.extend(check_route(situation, &route, from));
+        clients.objections.extend(check_route(situation, route, from));
         for service in &selectorless {
             if let Some((list, step)) = replace_endpoint_step(situation.snapshot, service, from, candidate) {
                 redirected.push(service.meta.name.as_str());
@@ -140,17 +140,6 @@ fn selectorless_note(snapshot: &Snapshot, service: &Service, from: Option<&Pod>)
         }
         None => format!("service/{name} has no selector and does not point to {from}: it is not changed"),
     }
-}
-
-/// Finds how clients reach a member as the primary.
-pub(in crate::planner) fn route_to<'a>(situation: &Situation<'a>, primary: &Pod) -> Known<Route<'a>> {
-    let others = situation.database.rows.iter().filter(|row| row.wanted && row.pod != primary.name());
-    let others: Vec<Pod> = others.map(|row| pod_or_template(situation, &row.pod)).collect();
-    let sets: Vec<_> = situation.statefulsets().collect();
-    Route::of(
-        situation.snapshot,
-        &Members { sets: &sets, primary, others: &others, is_sharded: situation.is_sharded() },
-    )
 }
 
 /// The reasons why clients would not follow if another member replaced `primary`.
@@ -337,22 +326,17 @@ pub(in crate::planner) fn plan_failover_routing(
 
 /// The pod of a member. If it is gone, Services are matched by the name and labels that it had.
 pub(in crate::planner) fn pod_or_template(situation: &Situation<'_>, member: &PodName) -> Pod {
-    let set = situation.set_of(member.as_str());
-    let mut pod = situation.pod(member).cloned().unwrap_or_default();
-    pod.meta.name.clone_from(&member.0);
-    pod.meta.namespace = set.meta.namespace.clone();
-    pod.meta.labels.extend(set.template.labels.clone());
-    pod.meta.labels.insert(POD_NAME_LABEL.to_owned(), member.0.clone());
-    pod
+    situation.pod(member).cloned().unwrap_or_else(|| future_pod(situation.set_of(member.as_str()), member))
 }
 
 /// Fails if a Service sends writes to a member by its name.
 pub(in crate::planner) fn no_writes_routed(situation: &Situation<'_>, member: &PodName) -> Verdict {
-    let route = match route_to(situation, &pod_or_template(situation, member)) {
-        Known::Value(route) => route,
-        Known::Unknown(why) => return Verdict::unknown(format!("Services are unknown ({why})")),
-    };
-    let selecting = route.repointable.iter().find(|service| service.selector.get(POD_NAME_LABEL) == Some(&member.0));
+    if let Some(gap) = situation.snapshot.gap(Resource::Services) {
+        return Verdict::unknown(format!("Services are unknown ({})", gap.why));
+    }
+    // The member may be out of range, and then only the routes of the others have its Service.
+    let selecting =
+        situation.routes.repointable().find(|service| service.selector.get(POD_NAME_LABEL) == Some(&member.0));
     selecting.map_or(Verdict::Holds, |service| {
         Verdict::broken(format!(
             "service/{} selects {member} again, which discards all its writes when it becomes a replica; \

@@ -9,13 +9,9 @@ use crate::model::{
     fence_taint, is_at,
 };
 use crate::phrase::{bytes, kubectl, list};
-use crate::plan::MemberIs;
-use crate::plan::NodeIs;
-use crate::plan::PodIs;
-use crate::plan::SafeTo;
-use crate::plan::SetHas;
 use crate::plan::{
-    AppliedWhen, Check, Confirmation, Effect, HelperPod, ObjectRef, OnFailure, Phase, Plan, Step, Timeout, Undo, When,
+    AppliedWhen, Check, Confirmation, Effect, HelperPod, MemberIs, NodeIs, ObjectRef, OnFailure, Phase, Plan, PodIs,
+    SafeTo, SetHas, Step, Timeout, Undo, When,
 };
 use crate::planner::objections::{node_off_confirmation, node_off_unconfirmed};
 use crate::planner::{Situation, helper};

@@ -19,8 +19,7 @@ use crate::model::{
     Workload,
 };
 use crate::phrase::{bytes, kubectl, list};
-use crate::plan::SafeTo;
-use crate::plan::{Check, Goal, ObjectRef, Plan, RunId, Timeout};
+use crate::plan::{Check, Goal, ObjectRef, Plan, RunId, SafeTo, Timeout};
 use clients::{ClientRouting, check_route, plan_failover_routing, plan_routing, sessions_note};
 use old_primary::{is_safe_restart_recorded, next_restart_backoff, replace_pod};
 
@@ -416,7 +415,7 @@ pub(super) fn why_primary_stays(situation: &Situation<'_>, primary: &PodName, ov
     }
     let by_route = || {
         let pod = situation.pod(primary)?;
-        overrides.remaining(check_route(situation, clients::route_to(situation, pod).value()?, pod)).into_iter().next()
+        overrides.remaining(check_route(situation, situation.routes.to(primary).value()?, pod)).into_iter().next()
     };
     let why = role_reset::check_fixed_roles(situation).or_else(by_route)?;
     let alternative =

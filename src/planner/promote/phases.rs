@@ -7,12 +7,9 @@ use super::old_primary::record_safe_restart;
 use super::{PlanParts, failover};
 use crate::engine::{FailedPrimary, MemberServer, Promotion, Redirect};
 use crate::model::PodName;
-use crate::plan::MemberIs;
-use crate::plan::RolesHave;
-use crate::plan::SafeTo;
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, OnFailure, OnInterruption, Outage, Phase, Plan, Step, Undo, UndoRules,
-    When,
+    AppliedWhen, Check, Effect, EngineCheck, MemberIs, OnFailure, OnInterruption, Outage, Phase, Plan, RolesHave,
+    SafeTo, Step, Undo, UndoRules, When,
 };
 use crate::planner::Situation;
 

@@ -9,10 +9,9 @@ use super::phases::{Promoted, keeping_source};
 use super::{Promote, check_roles_known, common_objections, failover, member_server, unexpected_primary};
 use crate::engine::{FailedPrimary, MemberServer, Promotion, RepairRequest};
 use crate::model::{Objection, PodName, Rule};
-use crate::plan::RolesHave;
-use crate::plan::SetHas;
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, OnFailure, Phase, Plan, Run, RunId, Step, Timeout, Undo, UndoRules, When,
+    AppliedWhen, Check, Effect, Goal, OnFailure, Phase, Plan, RolesHave, Run, RunId, SetHas, Step, Timeout, Undo,
+    UndoRules, When,
 };
 use crate::planner::{Refusal, Situation};
 

@@ -265,7 +265,7 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
     Ok(Schedule { accepted: restart.overrides.accept(objections)?, actions })
 }
 
-/// What may speak against stopping a member once the others are repaired. It cannot be measured before, but an override must be shown.
+/// What may prevent stopping a member once the others are repaired. It cannot be measured before, but an override must be shown.
 fn after_repairs() -> [Objection; 4] {
     let outage = "after the repairs, the others may be unable to work while a member restarts";
     [

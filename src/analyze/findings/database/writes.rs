@@ -1,15 +1,16 @@
 //! Services and labels that send writes to another member than the primary.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::facts::index::selects_labels;
 use crate::analyze::facts::role_reset;
 use crate::analyze::facts::route::{
-    self, POD_NAME_LABEL, is_for_writes, is_named_for_reads, is_primary_label, is_rather_for_writes, is_role_key,
+    POD_NAME_LABEL, Routes, is_for_writes, is_named_for_reads, is_primary_label, is_rather_for_writes, is_role_key,
 };
 use crate::engines;
-use crate::model::{Change, Code, Command, Finding, Role, Service, Severity, Subject, Topology, Verb};
+use crate::model::{Change, Code, Command, Finding, PodName, Role, Service, Severity, Subject, Topology, Verb};
 
 pub(crate) fn find(
     database: &DatabaseContext<'_>,
@@ -39,9 +40,12 @@ pub(crate) fn find(
     } else if let Some(primary) = primary.filter(|_| !context.has_active_run()) {
         findings.extend(find_unrouted(context, primary));
     }
+    // Few databases need them: the first ordinal is usually the primary.
+    let routes = LazyCell::new(|| database.routes());
     let has_led_to_primary = |service: &Service, replica: &OrdinalContext<'_>| {
-        primary.is_some_and(|primary| was_route(database, context, service, replica, primary))
-            && topology.has_manual_roles()
+        topology.has_manual_roles()
+            && replica.ordinal == context.workload.first_ordinal
+            && primary.is_some_and(|primary| was_route(&routes, service, &replica.name, &primary.into()))
     };
     let mut services = BTreeSet::new();
     for ordinal in replicas(context, topology) {
@@ -77,31 +81,13 @@ pub(crate) fn find(
     }
 }
 
-/// Whether a Service that selects a replica was made for the primary: it leads to the first ordinal of a StatefulSet and to no other
-/// member, and the present primary has no such Service, or only this one is named for writes.
-fn was_route(
-    database: &DatabaseContext<'_>,
-    context: &SetContext<'_>,
-    service: &Service,
-    replica: &OrdinalContext<'_>,
-    primary: &str,
-) -> bool {
-    let leads_only_to = |service: &Service, pod: &str| {
-        let members =
-            database.sets.iter().flat_map(|set| set.desired_ordinals().map(move |one| (one, set.labels_of(one))));
-        let (own, others): (Vec<_>, Vec<_>) = members.partition(|(one, _)| one.name.as_str() == pod);
-        own.first()
-            .is_some_and(|(_, labels)| route::leads_only_to(service, labels, others.iter().map(|(_, labels)| *labels)))
-    };
-    if replica.ordinal != context.workload.first_ordinal
-        || is_named_for_reads(service)
-        || !leads_only_to(service, replica.name.as_str())
-    {
-        return false;
-    }
-    let mut routes =
-        context.index.services_in(context.namespace()).iter().filter(|other| leads_only_to(other, primary));
-    routes.all(|route| is_rather_for_writes(service, route))
+/// Whether a Service that selects a replica was made for the primary: it leads to no other member, and the present primary has no such
+/// Service, or only this one is named for writes.
+fn was_route(routes: &Routes<'_>, service: &Service, replica: &PodName, primary: &PodName) -> bool {
+    let exclusive = |member| routes.to(member).value().map_or(&[][..], |route| &route.exclusive);
+    exclusive(replica).iter().any(|one| one.meta.name == service.meta.name)
+        && !is_named_for_reads(service)
+        && exclusive(primary).iter().all(|route| is_rather_for_writes(service, route))
 }
 
 /// Finds a member that is down and still selected for writes, as after a manual failover.

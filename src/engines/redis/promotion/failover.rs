@@ -23,8 +23,7 @@ use crate::engine::{DataLoss, FailedPrimary, MemberServer, Promotion, Rejoin};
 use crate::engines::redis::operations;
 use crate::engines::redis::server::{Server, Upstream};
 use crate::model::{Known, Objection, Rule, Workload, is_at};
-use crate::plan::RouteIs;
-use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Timeout, Undo};
+use crate::plan::{AppliedWhen, Check, Effect, Reversal, RouteIs, Step, Timeout, Undo};
 
 /// Timeout for starting a helper pod and writing one line.
 const HELPER_POD_TIMEOUT: Timeout = Timeout::seconds(300);

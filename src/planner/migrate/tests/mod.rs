@@ -36,6 +36,7 @@ fn situation(cluster: &TestCluster) -> Situation<'_> {
         workload: &cluster.snapshot.workloads[0],
         sets: vec![(&cluster.snapshot.workloads[0], cluster.facts().head)],
         database: cluster.facts(),
+        routes: crate::analyze::facts::route::Routes::default(),
         nodes: crate::analyze::facts::NodeIndex::new(&cluster.snapshot.nodes),
         topology: cluster.topology.clone(),
         engine: crate::engines::by_name("postgres").expect("PostgreSQL"),
@@ -204,7 +205,7 @@ fn a_primary_is_migrated_only_with_an_override() {
     let refusal = plan_migration(&cluster(|_| ()), "db-0", &Migrate::default()).unwrap_err();
     let objection = &refusal.objections[0];
     assert_eq!((objection.rule.code(), objection.rule.allow()), ("primary", Some(Allow::Downtime)));
-    assert!(objection.hint.as_deref().unwrap_or_default().contains("no Service leads only to db-0"), "{objection:?}");
+    assert!(objection.hint.as_deref().unwrap_or_default().contains("promote db"), "{objection:?}");
     let allowed = Migrate { overrides: Overrides::Given(vec![Allow::Downtime]), ..Migrate::default() };
     assert!(plan_migration(&cluster(|_| ()), "db-0", &allowed).is_ok());
 }

@@ -7,10 +7,7 @@ use crate::model::{
     Allow, Heartbeat, Known, Meta, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, ObjectionKind, Overrides,
     OwnerReference, Resource, StrandedPod, Taint, Toleration, Verdict,
 };
-use crate::plan::NodeIs;
-use crate::plan::PodIs;
-use crate::plan::SetHas;
-use crate::plan::{Check, Effect, JournalEntry, JournalEvent, Plan, Run, RunId, Undo};
+use crate::plan::{Check, Effect, JournalEntry, JournalEvent, NodeIs, Plan, PodIs, Run, RunId, SetHas, Undo};
 use crate::planner::migrate::{Migrate, finish};
 use crate::planner::{judge, undo};
 

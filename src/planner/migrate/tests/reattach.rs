@@ -9,9 +9,9 @@ use crate::model::{
     Namespace, Node, NodeName, NodeTerm, Overrides, Resource, Selector, Taint, Toleration, UpdateStrategy, Volume,
     ZONE_LABEL,
 };
-use crate::plan::MemberIs;
-use crate::plan::PodIs;
-use crate::plan::{Check, Effect, Goal, JournalEntry, JournalEvent, Plan, Progress, RequiredReads, Run, RunId};
+use crate::plan::{
+    Check, Effect, Goal, JournalEntry, JournalEvent, MemberIs, Plan, PodIs, Progress, RequiredReads, Run, RunId,
+};
 use crate::planner::migrate::{Migrate, Strategy, finish};
 use crate::planner::{Refusal, undo};
 

@@ -4,11 +4,9 @@ use super::reattach::{network, objection_messages};
 use super::{cluster, situation, stages};
 use crate::analyze::tests::build::{Change, TestCluster, ago, mk_service};
 use crate::model::{Allow, Heartbeat, Known, PodName, Role, Rule, Verdict};
-use crate::plan::MemberIs;
-use crate::plan::NodeIs;
-use crate::plan::PodIs;
-use crate::plan::VolumeIs;
-use crate::plan::{Check, Effect, Goal, JournalEntry, JournalEvent, Plan, Run, RunId};
+use crate::plan::{
+    Check, Effect, Goal, JournalEntry, JournalEvent, MemberIs, NodeIs, Plan, PodIs, Run, RunId, VolumeIs,
+};
 use crate::planner::migrate::{Migrate, Strategy, migrate};
 use crate::planner::{Refusal, Situation, judge, undo};
 
