@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::model::{
-    Call, Change, Claim, ClaimPolicy, FENCE_LABEL, HELPER_LABEL, Meta, Namespace, Node, NodeName, OUT_OF_SERVICE_TAINT,
-    Pdb, Pod, PodManagement, RETAINED_LABEL, REVISION_LABEL, Selector, Snapshot, Taint, UpdateStrategy, Volume,
-    VolumeName, Workload, WorkloadName,
+    Call, Change, Claim, ClaimPolicy, ClaimReference, FENCE_LABEL, HELPER_LABEL, Meta, Namespace, Node, NodeName,
+    OUT_OF_SERVICE_TAINT, Pdb, Pod, PodManagement, RETAINED_LABEL, REVISION_LABEL, Selector, Snapshot, Taint,
+    UpdateStrategy, Volume, VolumeName, Workload, WorkloadName,
 };
 
 /// Applies a call, if it is a change by kubectl. An object that the snapshot lacks is not changed.
@@ -16,6 +16,8 @@ pub(super) fn apply(call: &Call, snapshot: &mut Snapshot) -> Result<(), String> 
     let Call::Change(namespace, change) = call else { return Ok(()) };
     match change {
         Change::DeletePod(pod) => replace_pod(snapshot, pod.as_str())?,
+        Change::ForceDeletePod(name) => delete_pods(snapshot, |pod| pod.name() == *name),
+        Change::CopyPod { .. } => {}
         Change::LabelPod { pod, labels } => relabel(snapshot, pod.as_str(), labels),
         Change::DeleteHelpers { run, with_claims } => {
             let is_helper = |meta: &Meta| meta.labels.get(HELPER_LABEL) == Some(run);
@@ -31,8 +33,18 @@ pub(super) fn apply(call: &Call, snapshot: &mut Snapshot) -> Result<(), String> 
             volume.meta.labels.remove(HELPER_LABEL);
             volume.meta.labels.insert(RETAINED_LABEL.to_owned(), retained_for.clone());
         }),
-        Change::UnfenceVolume(name) => {
-            change_volume(snapshot, name, |volume| _ = volume.meta.labels.remove(FENCE_LABEL.0));
+        Change::UnfenceVolume { volume, claim, uid } => {
+            change_volume(snapshot, volume, |volume| {
+                volume.meta.labels.remove(FENCE_LABEL);
+                "Bound".clone_into(&mut volume.phase);
+                volume.claim =
+                    Some(ClaimReference { namespace: namespace.clone(), name: claim.clone(), uid: uid.clone() });
+            });
+            snapshot
+                .claims
+                .iter_mut()
+                .filter(|one| one.meta.uid == *uid)
+                .for_each(|one| "Bound".clone_into(&mut one.phase));
         }
         Change::DeleteAttachment(name) => snapshot.attachments.retain(|one| one.meta.name != *name),
         Change::Uncordon(name) => {

@@ -187,7 +187,7 @@ fn starts_member(call: &Call) -> bool {
     match call {
         Call::Read(..) | Call::Exec { .. } => false,
         Call::Plugin(_, request) => {
-            matches!(request, Request::Migrate(_) | Request::Finish(_) | Request::Rebuild(_) | Request::Resize { .. })
+            matches!(request, Request::Migrate(_) | Request::Cleanup(_) | Request::Rebuild(_) | Request::Resize { .. })
         }
         Call::Change(_, change) => matches!(
             change,
@@ -197,7 +197,7 @@ fn starts_member(call: &Call) -> bool {
                 | Change::MarkOutOfService(_)
                 | Change::ReturnToService(_)
                 | Change::RemoveTaint { .. }
-                | Change::UnfenceVolume(_)
+                | Change::UnfenceVolume { .. }
         ),
     }
 }

@@ -4,10 +4,11 @@ use super::{Checker, Verdict};
 use crate::analyze::Criteria;
 use crate::analyze::facts::Safe;
 use crate::analyze::report::Report;
+use crate::engine::AcceptedLoss;
 use crate::engines;
 use crate::model::{Command, Objection, ObjectionKind, Overrides, PodName, Request, Rule, Snapshot, Uid};
 use crate::plan::{Plan, RestartKind, Revert, RunId, StorageChange, VolumeChange};
-use crate::planner::{self, AcceptedLoss, Candidate, Migrate, Promote, Refusal, Restart, Situation, Strategy};
+use crate::planner::{self, Candidate, Cleanup, Migrate, Promote, Refusal, Restart, Situation, Strategy};
 
 /// Adds the command for a switchover to the reason why the primary is not safe to stop, if a candidate is eligible.
 pub(super) fn suggest_switchover(
@@ -69,8 +70,8 @@ impl Checker<'_> {
             // Only a journal could object, and a snapshot has none.
             Request::Resume(_) | Request::Undo(_) => Some(Vec::new()),
             // A cleanup is not urgent: its command tells the user to wait.
-            Request::Finish(pod) => {
-                let objections = objections_to(planner::finish(&of_member(pod)?, pod, &Overrides::default(), id, now));
+            Request::Cleanup(_) => {
+                let objections = objections_to(planner::cleanup(&situation, &Cleanup::default(), id, now));
                 Some(objections.into_iter().filter(|one| one.kind != ObjectionKind::Transient).collect())
             }
             Request::Promote { to: primary, .. } => {

@@ -71,6 +71,7 @@ pub fn add_name_completers(parser: Command, words: &[OsString]) -> Command {
         .mut_subcommand("resize", sets)
         .mut_subcommand("restart", sets)
         .mut_subcommand("rollout", sets)
+        .mut_subcommand("cleanup", sets)
         .mut_subcommand("resume", sets)
         .mut_subcommand("undo", sets)
         .mut_subcommand("history", sets)

@@ -1,6 +1,7 @@
 //! The subcommands, one per file.
 
 pub mod change;
+pub mod cleanup;
 pub mod complete;
 pub mod completion;
 pub mod engine_args;
@@ -76,6 +77,8 @@ pub enum Command {
     Resize(resize::Args),
     /// Give a broken member new volumes, and resync it from the other members
     Rebuild(rebuild::Args),
+    /// Delete the old volumes that `migrate` and `rebuild` have kept, and remove their taints
+    Cleanup(cleanup::Args),
     /// Restart the members one at a time: replicas first, the primary after a switchover
     Restart(restart::RestartArgs),
     /// Apply a changed pod template in the order of roles, or free a stuck rollout
@@ -105,6 +108,7 @@ impl Command {
             Self::Migrate(args) => Box::pin(migrate::run(args, context)).await,
             Self::Resize(args) => Box::pin(resize::run(args, context)).await,
             Self::Rebuild(args) => Box::pin(rebuild::run(args, context)).await,
+            Self::Cleanup(args) => Box::pin(cleanup::run(args, context)).await,
             Self::Restart(args) => Box::pin(restart::restart(args, context)).await,
             Self::Rollout(args) => Box::pin(restart::rollout(args, context)).await,
             Self::Resume(args) => Box::pin(runs::resume(args, context)).await,

@@ -10,14 +10,14 @@ use super::plan_input::{PlanArgs, PlanInput, to_timeout};
 use super::status::Size;
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, parse_duration};
-use crate::engine::SwitchoverPath;
+use crate::engine::{AcceptedLoss, SwitchoverPath};
 use crate::execute::effects::network_policies;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{Journals, StoredRuns};
 use crate::model::{NodeName, Objection, PodName, Rule, Snapshot, Workload, parse_ordinal};
 use crate::plan::{Effect, Plan, Step, Timeout, WorkloadRef};
 use crate::planner::{
-    AcceptedLoss, Candidate, Promote, Refusal, Situation, candidates, measure_data_loss, promote, promoted_set, repair,
+    Candidate, Promote, Refusal, Situation, candidates, measure_data_loss, promote, promoted_set, repair,
 };
 use crate::{collect, view};
 
@@ -36,7 +36,7 @@ pub struct Args {
     /// The StatefulSet: NAME, sts/NAME or statefulset/NAME
     #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
     names: Vec<String>,
-    /// Member to promote: name of its pod, or its ordinal; naming the current primary repairs replication [default: the best candidate]
+    /// Member to promote: name of its pod, or its ordinal; naming a primary keeps it, and makes all other members its replicas [default: the best candidate]
     #[arg(long, value_name = "POD|ORDINAL")]
     to: Option<String>,
     /// Fail unless this pod is the primary now
@@ -45,7 +45,7 @@ pub struct Args {
     /// Fail over from a primary that does not respond; the data loss is measured first, if its volume can be read
     #[arg(long, conflicts_with = "wait_for_restart")]
     failover: bool,
-    /// Maximum data loss with --failover, in bytes of WAL (PostgreSQL), or `any` [default: ask; 0 with --yes]
+    /// Maximum data loss with --failover, in bytes of WAL (PostgreSQL), or `any`; a network volume is read on another node [default: ask; 0 with --yes]
     #[arg(long, value_name = "SIZE|any", requires = "failover", value_parser = parse_accepted_loss)]
     accept_loss: Option<AcceptedLoss>,
     /// Whether the promotion waits until the old primary is seen as a replica (PostgreSQL, MySQL) [default: only if it might restart writable]
@@ -110,6 +110,8 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let request = Promote {
         expected: args.expected_primary.as_deref().map(|word| parse_member(sets, word)).transpose()?,
         last_promoted: runs.last_promoted().cloned(),
+        last_fencing: runs.last_fencing().cloned(),
+        is_unattended: args.plan.change.skips_confirmation(),
         overrides: args.allow.overrides(),
         path: match args.wait_for_restart {
             None => SwitchoverPath::Auto,

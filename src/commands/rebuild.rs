@@ -17,15 +17,12 @@ use crate::planner::{Migrate, Strategy};
   # Do that on another node
   kubectl stateful rebuild db-1 --to node-3
 
-  # Delete the old volume afterwards
-  kubectl stateful rebuild db-1 --finish")]
+  # Show the plan only
+  kubectl stateful rebuild db-1 --dry-run")]
 pub struct Args {
     /// Member to rebuild: name of its pod, or NAME/ORDINAL
     #[arg(value_name = "POD|NAME/ORDINAL")]
     member: String,
-    /// Delete the old volumes of a rebuilt member with their data
-    #[arg(long, conflicts_with_all = ["to", "snapshot"])]
-    finish: bool,
     /// Node for the new volumes [default: the node of the member, unless it is down or cordoned]
     #[arg(long, value_name = "NODE")]
     to: Option<String>,
@@ -35,7 +32,7 @@ pub struct Args {
     plan: PlanArgs,
 }
 
-/// Rebuilds a member, or deletes its old volumes.
+/// Rebuilds a member.
 ///
 /// # Errors
 /// If the rebuild is refused, stops or fails.
@@ -57,5 +54,5 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             ..Migrate::default()
         },
     };
-    if args.finish { member.finish(&workload).await } else { member.run(&workload).await }
+    member.run(&workload).await
 }

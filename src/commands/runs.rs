@@ -167,12 +167,11 @@ async fn continue_sequence(
             Box::pin(super::restart::resume(change, (plan, rolling), &allow.allow, journals, interrupt)).await
         }
         Sequence::Migration { pod, options } => {
-            Box::pin(migrations(Some(options)).migrate(&workload().await?, pod, interrupt)).await
+            Box::pin(migrations(options).migrate(&workload().await?, pod, interrupt)).await
         }
         Sequence::Evacuation(rest) => {
-            Box::pin(migrations(Some(&rest.options)).resume_evacuation(plan, rest, interrupt)).await
+            Box::pin(migrations(&rest.options).resume_evacuation(plan, rest, interrupt)).await
         }
-        Sequence::Cleanup => Box::pin(migrations(None).finish_all(&workload().await?, interrupt)).await,
     }
 }
 

@@ -99,7 +99,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         let now = (context.now)();
         scale_up(&input.situation(&snapshot, &criteria)?, &request, run_id(now), now).map_err(|mut refusal| {
             // Most engines need this flag, so it is named with the other reasons and not after them.
-            let needs_flag = !change.unverified && !engine.addition.is_verified;
+            let needs_flag = !change.unverified && !engine.addition.is_verified && !engine.is_rebuild_verified();
             refusal.objections.extend(needs_flag.then(|| unverified_objection(engine)));
             change.refusal_failure(&refusal)
         })

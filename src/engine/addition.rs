@@ -38,6 +38,8 @@ pub struct Addition {
     pub objections: Vec<Objection>,
     /// Whether it can start on orphaned PVCs.
     pub old_volume: OldVolume,
+    /// Whether the pod template clones another member onto an empty volume, so that no helper pod has to.
+    pub is_cloned_by_template: bool,
     /// Steps before its pod is created.
     pub before: Vec<Step>,
     /// Steps after its pod is created.
@@ -49,7 +51,14 @@ pub struct Addition {
 impl Addition {
     /// Creates an addition without steps.
     pub(crate) fn new(old_volume: OldVolume) -> Self {
-        Self { objections: Vec::new(), old_volume, before: Vec::new(), after: Vec::new(), manual_command: None }
+        Self {
+            objections: Vec::new(),
+            old_volume,
+            is_cloned_by_template: false,
+            before: Vec::new(),
+            after: Vec::new(),
+            manual_command: None,
+        }
     }
 
     /// Adds a reason not to add the member.

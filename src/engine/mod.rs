@@ -30,8 +30,8 @@ pub use fingerprint::Evidence;
 pub use operation::IdLookup;
 pub(crate) use operation::Operations;
 pub use promotion::{
-    DataLoss, FailedPrimary, FailoverManager, MemberServer, OldPrimary, Promoter, Promotion, PromotionRequest,
-    Redirect, Rejoin, RepairRequest, SwitchoverPath,
+    AcceptedLoss, DataLoss, FailedPrimary, FailoverManager, MemberServer, OldPrimary, Promoter, Promotion,
+    PromotionRequest, Redirect, Rejoin, RepairRequest, SwitchoverPath,
 };
 pub(crate) use rebuild::Resync;
 pub use rebuild::{Rebuild, RebuildRequest};

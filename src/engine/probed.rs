@@ -3,7 +3,7 @@
 use std::ops::{Deref, DerefMut};
 
 use super::answer::common_value;
-use crate::model::{Known, Pod, ProbeOutput, Verdict};
+use crate::model::{Known, Pod, PodName, ProbeOutput, Topology, Verdict};
 
 /// A pod and the state of its server.
 pub(crate) struct ProbedPod<'a, S, D = ()> {
@@ -134,5 +134,28 @@ impl<'s, 'a, S, D> IntoIterator for &'s ProbedPods<'a, S, D> {
 
     fn into_iter(self) -> Self::IntoIter {
         self.0.iter()
+    }
+}
+
+impl<S, D> ProbedPods<'_, S, D> {
+    /// Sets [`Member::unshared`](crate::model::Member::unshared) if there are several primaries. `amount` describes the data of its first server that
+    /// the second lacks, if that is known.
+    pub(crate) fn compare_primaries(
+        &self,
+        mut topology: Topology,
+        amount: impl Fn(&S, &S) -> Option<String>,
+    ) -> Topology {
+        let primaries: Vec<_> = topology.primaries().map(|member| member.pod.clone()).collect();
+        let server = |pod: &PodName| self.answer_of(pod.as_str()).ok();
+        for member in
+            topology.members.iter_mut().filter(|member| primaries.len() > 1 && primaries.contains(&member.pod))
+        {
+            let describe =
+                |other: &PodName| Some(format!("{} that {other} lacks", amount(server(&member.pod)?, server(other)?)?));
+            let all: Option<Vec<String>> =
+                primaries.iter().filter(|other| **other != member.pod).map(describe).collect();
+            member.unshared = all.map(|all| crate::phrase::list(&all));
+        }
+        topology
     }
 }

@@ -1,9 +1,9 @@
 //! The request for a switchover or failover, and the steps that an engine returns for it.
 
 use super::ProbeAnswers;
-use crate::model::{ContainerName, Known, Objection, Pod, PodName, Probe, Rule, Workload};
+use crate::model::{ContainerName, Known, NodeName, Objection, Pod, PodName, Probe, Rule, Workload};
 use crate::phrase::{command, kubectl};
-use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Operation, Process, Step, Timeout, Undo};
+use crate::plan::{AppliedWhen, BoundVolume, Check, Effect, ObjectRef, Operation, Process, Step, Timeout, Undo};
 
 /// An engine's functions for switchover and failover.
 pub struct Promoter {
@@ -187,21 +187,25 @@ pub struct FailedPrimary {
     pub server: Option<MemberServer>,
     /// The name of its server's container.
     pub container: ContainerName,
-    pub claims: Vec<ObjectRef>,
-    /// The node to which its volumes are pinned, or on which it runs.
-    pub node: ObjectRef,
-    /// Whether this node is ready. If not, it is unknown whether the pod has stopped.
+    pub volumes: Vec<BoundVolume>,
+    /// The node of its pod, or else of its volumes. It may have been deleted.
+    pub node: Option<NodeName>,
+    /// False if that node cannot confirm that the pod has stopped, or mount a volume.
     pub node_ready: bool,
 }
 
 impl FailedPrimary {
     /// Why no command can run in its pod.
     pub(crate) fn why_unmeasurable(&self) -> String {
-        if self.node_ready {
-            format!("no container is running in {}", self.pod)
-        } else {
-            format!("node/{} is NotReady", self.node.name)
+        match self.lost_node() {
+            Some(node) => format!("node/{node} is down"),
+            None => format!("no container is running in {}", self.pod),
         }
+    }
+
+    /// Its node, if that is not ready, or deleted.
+    pub fn lost_node(&self) -> Option<&NodeName> {
+        self.node.as_ref().filter(|_| !self.node_ready)
     }
 
     /// Refuses a failover with a member that cannot replicate from the candidate. The override leaves it out.
@@ -216,17 +220,17 @@ impl FailedPrimary {
 
     /// Refuses a failover while a replica is connected to the failed primary. `timeout` names the setting after which a dead connection ends.
     pub(crate) fn still_connected(&self, replica: &str, timeout: &str) -> Objection {
-        let (pod, node) = (&self.pod, &self.node.name);
+        let pod = &self.pod;
         let objection = |rule: String| {
             Rule::PrimaryResponds.transient(format!("{replica} still reports a connection to {pod}")).limit(rule).hint(
                 format!("wait for {timeout} (60 s by default); if the connection persists, {pod} is still running"),
             )
         };
-        if self.node_ready {
+        if self.node_ready && self.node.is_some() {
             objection("a primary that still runs accepts writes after the data loss was measured".to_owned())
                 .under(Rule::PrimaryRunning)
         } else {
-            objection(format!("node/{node} cannot confirm that {pod} has stopped, so no replica may be connected"))
+            objection(format!("Kubernetes cannot confirm that {pod} has stopped, so no replica may be connected"))
         }
     }
 }
@@ -268,6 +272,34 @@ pub struct Rejoin {
     pub after: Vec<Step>,
 }
 
+impl Rejoin {
+    /// A helper pod that only reads the volumes of the failed primary `from`.
+    pub(crate) fn measuring(from: &str, operation: Operation, input: Process) -> Self {
+        Self {
+            description: format!("measure the data loss on the volumes of {from}, in a helper pod on another node"),
+            operation,
+            input,
+            port: None,
+            // Without the Node object, Kubernetes detaches a volume only after six minutes.
+            timeout: Timeout::seconds(600),
+            why: String::new(),
+            rejoined_when: Vec::new(),
+            after: Vec::new(),
+        }
+    }
+}
+
+/// How much unreplicated data of the failed primary may be lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AcceptedLoss {
+    /// Confirmed at the prompt, once it is measured.
+    Confirm,
+    /// At most this many bytes. An unknown amount is refused.
+    Bytes(u64),
+    /// Any amount.
+    Any,
+}
+
 /// A promotion: the candidate and all other members.
 pub struct PromotionRequest<'a> {
     pub workload: &'a Workload,
@@ -278,8 +310,8 @@ pub struct PromotionRequest<'a> {
     pub siblings: Vec<MemberServer>,
     /// The replicas that a failover leaves out, because they do not respond or have diverged.
     pub unreachable: Vec<PodName>,
-    /// Whether a failover may discard more than it has measured.
-    pub accepts_any_loss: bool,
+    /// In a failover: how much data may be lost.
+    pub accepted_loss: Option<AcceptedLoss>,
     /// The maximum lag of the candidate, in bytes.
     pub max_lag_bytes: u64,
     /// The requested order of the steps.
@@ -366,6 +398,8 @@ pub struct Promotion {
     pub verify_write: Option<Step>,
     /// In a failover: the data loss.
     pub loss: Option<DataLoss>,
+    /// In a failover: a helper pod that reads the volumes of the failed primary, and fails if more would be lost than was accepted.
+    pub limit_loss: Option<Rejoin>,
     /// In a failover: why the failed primary must not restart unchanged once its pod is deleted, although no other one was promoted.
     pub restart_risk: Option<String>,
     /// How the volumes of a fenced primary are prepared for its rejoin.

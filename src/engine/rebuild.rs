@@ -15,7 +15,7 @@ pub(crate) enum Resync {
     Verified(fn(&ProbeAnswers<'_>, &RebuildRequest<'_>) -> Rebuild),
 }
 
-/// The rebuild of a member.
+/// A member that gets empty volumes: it is rebuilt, or added.
 pub struct RebuildRequest<'a> {
     pub workload: &'a Workload,
     pub name: &'a PodName,
@@ -32,6 +32,10 @@ pub struct Rebuild {
     pub before: Vec<Step>,
     /// The helper pod that clones another member onto the new volumes, before this one stops.
     pub clone: Option<Rejoin>,
+    /// What the plan says about these steps.
+    pub note: Option<String>,
+    /// Steps once the member is ready on its new volumes.
+    pub after: Vec<Step>,
     /// The engine's own check that the member has resynced, instead of the general one.
     pub resynced_when: Option<Check>,
 }

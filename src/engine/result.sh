@@ -51,6 +51,11 @@ wait_for_input() {
     sleep 0.1
   done
 }
+# Ends a script in a helper pod with a result for the user.
+report() {
+  printf %s "$1" >/dev/termination-log
+  ok
+}
 # Ends the script after a program failed with the exit code $1 and the output $2. A missing program or permission is not retried.
 exit_on_error() {
   printf '%s\n' "$2" >&2

@@ -8,6 +8,7 @@ use kubectl_stateful_mover::program::find_mover;
 use serde_json::json;
 use tokio::time::Instant;
 
+use super::effects::fence::Fence;
 use super::effects::helper::{self, HelperState};
 use super::effects::migrate::{self, FinalCopy, Migration, VolumeCopy};
 use super::effects::{StageProgress, nodes, resize, rollout, routing, statefulset, volume_snapshots};
@@ -15,12 +16,10 @@ use super::evictions::Eviction;
 use super::target::{ExecutionTarget, SendError, send_sequentially};
 use crate::cluster::{Cluster, ClusterError, Command, RequestMode, Scope};
 use crate::collect::{self, Keep, Probing, ReadRequest};
-use crate::model::{
-    AddressList, ContainerName, Known, Measure, Outcome, Pod, PodName, Probe, Resource, Script, Snapshot, fence_taint,
-};
+use crate::model::{AddressList, ContainerName, Known, Measure, Outcome, Pod, PodName, Probe, Script, Snapshot};
 use crate::plan::{
-    Effect, EndpointTarget, HELPER_INPUT, HelperPod, ObjectRef, Operation, Plan, Process, Relocation, RequiredReads,
-    Stage, Timeout,
+    BoundVolume, Effect, EndpointTarget, HELPER_INPUT, HelperPod, ObjectRef, Operation, Plan, Process, Relocation,
+    RequiredReads, Stage, Timeout,
 };
 use crate::{engines, planner};
 
@@ -47,6 +46,8 @@ pub struct LiveCluster<'a> {
     /// The copy of the last changes of a migrated member, if this process has made one.
     final_copy: RefCell<Option<FinalCopy>>,
     evictions: RefCell<Vec<Eviction>>,
+    /// The results of helper pods.
+    reports: RefCell<Vec<String>>,
 }
 
 impl<'a> LiveCluster<'a> {
@@ -59,12 +60,13 @@ impl<'a> LiveCluster<'a> {
             current_activity: RefCell::default(),
             final_copy: RefCell::default(),
             evictions: RefCell::default(),
+            reports: RefCell::default(),
         }
     }
 
-    /// A warning for each evicted pod that did not stop cleanly.
-    pub fn kills(&self) -> Vec<String> {
-        self.evictions.borrow().iter().filter_map(Eviction::kill).collect()
+    /// A warning for each evicted pod that did not stop cleanly, and what helper pods have measured.
+    pub fn warnings(&self) -> Vec<String> {
+        self.evictions.borrow().iter().filter_map(Eviction::kill).chain(self.reports.take()).collect()
     }
 
     fn read_request(&self, reads: RequiredReads) -> ReadRequest {
@@ -125,15 +127,13 @@ impl<'a> LiveCluster<'a> {
             Effect::HoldRollout { set, held } => Ok(rollout::hold(cluster, set, *held, mode).await?),
             Effect::SetTemplate { set, from, to } => Ok(rollout::set_template(cluster, set, (from, to), mode).await?),
             Effect::Cordon { node, cordoned } => Ok(nodes::cordon(cluster, node, *cordoned, mode).await?),
-            Effect::Fence { node, member, fenced } => self.fence(node, member, *fenced, mode).await,
+            Effect::Fence { volumes, fenced: true, .. } => {
+                require_done(Fence { cluster, namespace, volumes }.raise(mode).await?)
+            }
             Effect::OutOfService { node, tainted, member } => {
                 Ok(nodes::set_out_of_service(cluster, node, *tainted, (namespace, member), mode).await?)
             }
-            Effect::DeletePod { pod, grace_seconds } => {
-                statefulset::member_uid(cluster, self.plan, &pod.name).await?;
-                let pods = cluster.namespaced::<core::Pod>(namespace).with_mode(mode);
-                Ok(pods.delete_with(&pod.name, pod.uid.as_str(), json!({"gracePeriodSeconds": grace_seconds})).await?)
-            }
+            Effect::DeletePod { pod, grace_seconds } => self.delete_pod(pod, *grace_seconds, mode).await,
             Effect::DeleteVolume { .. } if mode == RequestMode::DryRun => Ok(()),
             Effect::DeleteVolume { volume, orphaned } => Ok(migrate::delete_volume(cluster, volume, *orphaned).await?),
             Effect::Evict { pod } => self.evict(pod, mode).await,
@@ -147,6 +147,7 @@ impl<'a> LiveCluster<'a> {
             | Effect::RunHelperPod(_)
             | Effect::DeleteHelperPod { .. }
             | Effect::SnapshotClaims { .. }
+            | Effect::Fence { .. }
             | Effect::Relocate { .. }
                 if mode == RequestMode::DryRun =>
             {
@@ -158,7 +159,8 @@ impl<'a> LiveCluster<'a> {
             }
             Effect::Relocate { stage, relocation } => Box::pin(self.run_relocation_stage(*stage, relocation)).await,
             Effect::RunHelperPod(helper) => self.run_helper_pod(helper).await,
-            Effect::DeleteHelperPod { helper, member: _ } => Ok(helper::delete(cluster, workload, helper).await?),
+            Effect::DeleteHelperPod { helper, member, fenced } => self.delete_helper_pod(helper, member, fenced).await,
+            Effect::Fence { volumes, .. } => require_done(Fence { cluster, namespace, volumes }.lift().await?),
             Effect::Pipe { from, into, description: _ } => {
                 self.ensure_same_member(&into.pod).await?;
                 self.pipe(from, &self.command(&into.pod.name, &into.container, &into.operation).await?).await
@@ -177,26 +179,17 @@ impl<'a> LiveCluster<'a> {
         }
     }
 
-    /// The PVs come first in both directions: the taint is what the next plan and the scheduler react to.
-    async fn fence(
-        &self,
-        node: &ObjectRef,
-        member: &PodName,
-        fenced: bool,
-        mode: RequestMode,
-    ) -> Result<(), SendError> {
-        let snapshot =
-            Box::pin(self.read(RequiredReads { claims: true, volumes: true, ..RequiredReads::default() })).await?;
-        if let Some(gap) = [Resource::Claims, Resource::Volumes].into_iter().find_map(|kind| snapshot.gap(kind)) {
-            return Err(SendError::RetryLater(gap.to_string()));
+    /// A deletion is forced only while the kubelet cannot confirm it.
+    async fn delete_pod(&self, pod: &ObjectRef, mut grace_seconds: u32, mode: RequestMode) -> Result<(), SendError> {
+        statefulset::member_uid(self.cluster, self.plan, &pod.name).await?;
+        let pods = self.cluster.namespaced::<core::Pod>(&self.plan.workload.namespace).with_mode(mode);
+        if grace_seconds == 0
+            && let Some(node) = pods.find_same(&pod.name, &pod.uid).await?.as_ref().and_then(|found| found.node())
+            && self.cluster.cluster_scoped::<core::Node>().find(node).await?.is_some_and(|node| node.is_ready())
+        {
+            grace_seconds = 1;
         }
-        for set in snapshot.workloads.iter().filter(|set| set.ordinal_of(member.as_str()).is_some()) {
-            for volume in snapshot.volumes_of(set, member).filter(|volume| volume.is_fenced() != fenced) {
-                nodes::set_fence_label(self.cluster, &ObjectRef::of(&volume.meta), fenced, mode).await?;
-            }
-        }
-        let taint = fence_taint(&self.plan.workload.namespace, member);
-        Ok(nodes::set_taint(self.cluster, node, (&taint, member.as_str()), fenced, mode).await?)
+        Ok(pods.delete_with(&pod.name, pod.uid.as_str(), json!({"gracePeriodSeconds": grace_seconds})).await?)
     }
 
     async fn label(
@@ -339,6 +332,12 @@ impl<'a> LiveCluster<'a> {
             argv: Script::argv(SAVE_LINE, &[HELPER_INPUT]),
         };
         self.pipe(&helper.input, &save).await
+    }
+
+    async fn delete_helper_pod(&self, name: &str, member: &PodName, fenced: &[BoundVolume]) -> Result<(), SendError> {
+        let report = helper::report(self.cluster, &self.plan.workload, name).await?;
+        self.reports.borrow_mut().extend(report.map(|report| format!("measured on the volumes of {member}: {report}")));
+        require_done(helper::delete(self.cluster, &self.plan.workload, name, fenced).await?)
     }
 
     /// Runs one stage of a migration.

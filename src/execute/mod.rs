@@ -72,13 +72,6 @@ pub enum StopReason {
     },
     /// A step failed.
     Failed { step: usize, why: String },
-    /// The plan has achieved its goal, and the remaining steps wait for a node that is down.
-    Pending {
-        /// The first of these steps.
-        step: usize,
-        /// The unmet condition.
-        why: String,
-    },
     /// The journal cannot be written. A step must be recorded before it runs.
     Journal { step: usize, why: JournalError },
 }
@@ -248,25 +241,19 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     async fn record_stop(&mut self, stop: StopReason) -> StopReason {
         let event = match &stop {
             StopReason::Interrupted { step, wait_reason: _ } => JournalEvent::Interrupted { step: *step },
-            StopReason::Pending { step, why } => JournalEvent::Pending { step: *step, why: why.clone() },
             StopReason::Failed { step, why } => JournalEvent::Failed { step: *step, why: why.clone() },
             StopReason::Journal { .. } => return stop,
         };
         match (self.journal.append(vec![event]).await, stop) {
             (Ok(()), stop) => stop,
-            // The run belongs to another process now, so it must not be undone automatically.
-            (Err(why @ (JournalError::TakenOver | JournalError::Locked { .. })), StopReason::Failed { step, .. }) => {
+            // A run that belongs to another process now must not be undone automatically.
+            (Err(why @ (JournalError::TakenOver | JournalError::Locked { .. })), StopReason::Failed { step, .. })
+            | (Err(why), StopReason::Interrupted { step, .. } | StopReason::Journal { step, .. }) => {
                 StopReason::Journal { step, why }
             }
             (Err(error), StopReason::Failed { step, why }) => {
                 StopReason::Failed { step, why: format!("{why}; and {error}") }
             }
-            (
-                Err(why),
-                StopReason::Interrupted { step, .. }
-                | StopReason::Pending { step, .. }
-                | StopReason::Journal { step, .. },
-            ) => StopReason::Journal { step, why },
         }
     }
 

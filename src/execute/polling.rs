@@ -13,7 +13,7 @@ use super::{
 use crate::cluster::{ClusterError, Stopwatch};
 use crate::journal::Journal;
 use crate::model::{Measure, Objection, ObjectionKind, Snapshot, Verdict};
-use crate::plan::{Amount, Check, Event, Plan, RequiredReads, RolesHave, Step, Timeout};
+use crate::plan::{Amount, Check, Event, Plan, RequiredReads, Step, Timeout};
 use crate::planner;
 
 /// How long a read may take in addition to its probes. After a longer one, its first answers are outdated.
@@ -83,13 +83,6 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 Ok(snapshot) => planner::judge(checks, self.plan, snapshot),
                 Err(error) => Verdict::unknown(error.to_string()),
             };
-            // A run whose new primary does not respond has not achieved its goal.
-            let mut primary = checks.iter().filter(|check| matches!(check, Check::Roles(RolesHave::Primary(_))));
-            wait.can_be_pending = self.plan.first_pending_step() == Some(index)
-                && verdict.is(ObjectionKind::Transient)
-                && observed
-                    .as_ref()
-                    .is_ok_and(|snapshot| primary.all(|check| self.judge(check, snapshot) == Verdict::Holds));
             match verdict {
                 Verdict::Holds => return Ok(Applied::No),
                 Verdict::Fails(objection) if objection.is_lasting() => {
@@ -171,10 +164,6 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         } else {
             return Ok(());
         };
-        // Not a failure: the plan has achieved its goal, and the node may be down for days.
-        if wait.can_be_pending {
-            return Err(StopReason::Pending { step, why: why.clone() });
-        }
         Err(StopReason::Failed { step, why: format!("{why} ({expired})") })
     }
 
@@ -213,8 +202,6 @@ const TICK: Duration = Duration::from_secs(2);
 
 /// One wait of a step.
 pub(super) struct Wait {
-    /// Whether it waits for a node that is down, after the plan has achieved its goal.
-    pub(super) can_be_pending: bool,
     pub(super) step: usize,
     /// The reason, as shown in the progress line.
     pub(super) why: String,
@@ -229,7 +216,7 @@ impl Wait {
         // Writing the `Finished` event counts as part of the last step.
         let step = step.min(plan.step_count().saturating_sub(1));
         let timeout = plan.step(step).map(|step| step.timeout.duration()).unwrap_or_default();
-        Self { can_be_pending: false, step, why: why.to_owned(), timeout, started: Instant::now(), progress: None }
+        Self { step, why: why.to_owned(), timeout, started: Instant::now(), progress: None }
     }
 
     /// Changes the reason. If only the remaining amount is known, its maximum so far counts as the total.
@@ -291,14 +278,7 @@ mod tests {
     use super::*;
 
     fn wait() -> Wait {
-        Wait {
-            can_be_pending: false,
-            step: 0,
-            why: String::new(),
-            timeout: Duration::from_secs(9),
-            started: Instant::now(),
-            progress: None,
-        }
+        Wait { step: 0, why: String::new(), timeout: Duration::from_secs(9), started: Instant::now(), progress: None }
     }
 
     #[tokio::test(start_paused = true)]

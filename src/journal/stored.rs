@@ -53,6 +53,13 @@ impl StoredRuns {
         if let Goal::Promote { to, .. } = &run.plan.goal { Some(to) } else { None }
     }
 
+    /// The newest promotion that has fenced a member.
+    pub fn last_fencing(&self) -> Option<&Run> {
+        self.promotions().rfind(|run| {
+            run.plan.steps().any(|step| matches!(step.effect, crate::plan::Effect::Fence { fenced: true, .. }))
+        })
+    }
+
     fn promotions(&self) -> impl DoubleEndedIterator<Item = &Run> {
         let counts = |run: &&Run| {
             matches!(run.plan.goal, Goal::Promote { .. }) && !matches!(run.status(), RunStatus::Undone { .. })

@@ -247,6 +247,8 @@ pub enum Code {
     UnfinishedRun,
     /// An abandoned run has left a temporary change.
     RunLeftover,
+    /// A former primary cannot start, until it rejoins as a replica or is rebuilt.
+    MemberFenced,
     /// An engine did not respond.
     ProbeFailed,
     /// A server requires a login, and its container has no credentials.

@@ -7,7 +7,7 @@ use itertools::Itertools;
 use serde::{Serialize, Serializer};
 
 use super::{
-    ClaimName, FENCE_LABEL, HELPER_LABEL, Namespace, NodeName, OUT_OF_SERVICE_TAINT, PodName, RETAINED_LABEL,
+    ClaimName, FENCE_LABEL, HELPER_LABEL, Namespace, NodeName, OUT_OF_SERVICE_TAINT, PodName, RETAINED_LABEL, Uid,
     VolumeName, WorkloadName,
 };
 use crate::phrase::{command, few, quantity};
@@ -70,8 +70,8 @@ pub enum Request {
     Failover(WorkloadName),
     Migrate(PodName),
     Rebuild(PodName),
-    /// Cleans up after the migration of a member.
-    Finish(PodName),
+    /// Deletes the old volumes of a StatefulSet, and removes its taints.
+    Cleanup(WorkloadName),
     /// `template` is needed only if the StatefulSet has several.
     Resize {
         set: WorkloadName,
@@ -92,6 +92,15 @@ pub enum Request {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     DeletePod(PodName),
+    /// Removes a pod without its kubelet.
+    ForceDeletePod(PodName),
+    /// Creates the pod `to` from the manifest of another member, in the place of a controller that waits.
+    CopyPod {
+        namespace: Namespace,
+        from: PodName,
+        to: PodName,
+        ordinal: u32,
+    },
     LabelPod {
         pod: PodName,
         labels: BTreeMap<String, String>,
@@ -110,7 +119,12 @@ pub enum Change {
         claim: ClaimName,
         retained_for: String,
     },
-    UnfenceVolume(VolumeName),
+    /// Binds a fenced PV to its PVC again. It keeps the reclaim policy Retain: with Delete, it would be erased while it is still Released.
+    UnfenceVolume {
+        volume: VolumeName,
+        claim: ClaimName,
+        uid: Uid,
+    },
     DeleteAttachment(String),
     Uncordon(NodeName),
     /// Evicts all pods of a node, and detaches its volumes.
@@ -220,7 +234,7 @@ impl Request {
             Self::Failover(_) => "promote --failover",
             Self::Migrate(_) => "migrate",
             Self::Rebuild(_) => "rebuild",
-            Self::Finish(_) => "migrate --finish",
+            Self::Cleanup(_) => "cleanup",
             Self::Resize { .. } => "resize",
             Self::Rollout { .. } | Self::HoldRollout(_) => "rollout",
             Self::Resume(_) => "resume",
@@ -235,7 +249,7 @@ impl Request {
             Self::Failover(database) => command("promote {} --failover", &[database]),
             Self::Migrate(pod) => command("migrate {}", &[pod]),
             Self::Rebuild(pod) => command("rebuild {}", &[pod]),
-            Self::Finish(pod) => command("migrate {} --finish", &[pod]),
+            Self::Cleanup(set) => command("cleanup {}", &[set]),
             Self::Resize { set, bytes, template: None } => command("resize {} --size {}", &[set, &quantity(*bytes)]),
             Self::Resize { set, bytes, template: Some(template) } => {
                 command("resize {} --size {} --pvc {}", &[set, &quantity(*bytes), template])
@@ -255,7 +269,7 @@ impl Request {
             Self::Failover(_) => "fail over".to_owned(),
             Self::Migrate(pod) => format!("move {pod} to another node"),
             Self::Rebuild(pod) => format!("re-clone {pod}"),
-            Self::Finish(pod) => format!("clean up after the migration of {pod}"),
+            Self::Cleanup(set) => format!("clean up after the migrations of {set}"),
             Self::Resize { set, bytes, .. } => format!("resize the volumes of {set} to {}", quantity(*bytes)),
             Self::Rollout { set, revision: None } => format!("continue the rollout of {set}"),
             Self::Rollout { set, revision: Some(revision) } => format!("return {set} to revision {revision}"),
@@ -272,7 +286,7 @@ impl Change {
             self,
             Self::RetainVolume(_)
                 | Self::ReleaseVolume { .. }
-                | Self::UnfenceVolume(_)
+                | Self::UnfenceVolume { .. }
                 | Self::DeleteAttachment(_)
                 | Self::Uncordon(_)
                 | Self::MarkOutOfService(_)
@@ -290,6 +304,11 @@ impl Change {
             |field: &str| format!(r#"{{"spec":{{"persistentVolumeClaimRetentionPolicy":{{"{field}":"Retain"}}}}}}"#);
         match self {
             Self::DeletePod(pod) => command("delete pod {}", &[pod]),
+            Self::ForceDeletePod(pod) => command("delete pod {} --force", &[pod]),
+            Self::CopyPod { namespace, from, to, ordinal } => command(
+                r#"get pod {} -n {} -o yaml | sed -E '/^  nodeName:/d; s/(ame: [a-z0-9.-]*){}$/\1{}/; s/(pod-index:).*/\1 "{}"/' | kubectl create -f -"#,
+                &[from, namespace, from, to, ordinal],
+            ),
             Self::LabelPod { pod, labels } => {
                 format!("label pod {} {} --overwrite", command("{}", &[pod]), labels.iter().map(pair).join(" "))
             }
@@ -308,7 +327,10 @@ impl Change {
                 });
                 patch("pv", volume, &json.to_string())
             }
-            Self::UnfenceVolume(volume) => command("label pv {} {}-", &[volume, &FENCE_LABEL.0]),
+            Self::UnfenceVolume { volume, claim, uid } => {
+                let json = serde_json::json!({"metadata": {"labels": {FENCE_LABEL: null}}, "spec": {"claimRef": {"name": claim, "uid": uid}}});
+                patch("pv", volume, &json.to_string())
+            }
             Self::DeleteAttachment(name) => command("delete volumeattachment {}", &[name]),
             Self::Uncordon(node) => command("uncordon {}", &[node]),
             Self::MarkOutOfService(node) => {
@@ -342,14 +364,15 @@ impl Change {
 
     fn action(&self) -> String {
         match self {
-            Self::DeletePod(pod) => format!("delete {pod}"),
+            Self::DeletePod(pod) | Self::ForceDeletePod(pod) => format!("delete {pod}"),
+            Self::CopyPod { to, .. } => format!("create {to}"),
             Self::LabelPod { pod, .. } => format!("restore the labels of {pod}"),
             Self::DeleteHelpers { with_claims: false, .. } => "delete the helper pods".to_owned(),
             Self::DeleteHelpers { with_claims: true, .. } => "delete the helper pods and their PVCs".to_owned(),
             Self::DeleteClaims(claims) => format!("delete {}", few(claims)),
             Self::RetainVolume(volume) => format!("set the reclaim policy of pv/{volume} to Retain"),
             Self::ReleaseVolume { volume, .. } => format!("release pv/{volume}"),
-            Self::UnfenceVolume(volume) => format!("remove the fence from pv/{volume}"),
+            Self::UnfenceVolume { volume, .. } => format!("remove the fence from pv/{volume}"),
             Self::DeleteAttachment(_) => "detach the volume".to_owned(),
             Self::Uncordon(node) => format!("uncordon {node}"),
             Self::MarkOutOfService(node) => format!("mark {node} out of service"),

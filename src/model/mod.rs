@@ -35,8 +35,7 @@ pub use names::{
     ClaimName, ContainerName, Namespace, NodeName, PodName, Uid, VolumeName, WorkloadName, deserialize_name, is_name,
 };
 pub use node::{
-    FENCE_LABEL, FENCE_TAINT, Node, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, Taint, ZONE_LABEL,
-    fence_taint, relocation_taint_value,
+    Node, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, Taint, ZONE_LABEL, relocation_taint_value,
 };
 pub use objection::{Accepted, Measure, Objection, ObjectionKind, Overrides, Verdict};
 pub use obstacle::Obstacle;
@@ -50,8 +49,9 @@ pub use scheduling::{AntiAffinityTerm, SchedulingRules, Toleration};
 pub use script::{Outcome, Script};
 pub use snapshot::{Answer, Gap, Probe, ProbeOutput, Resource, RunState, Snapshot, UnfinishedRun};
 pub use storage::{
-    Claim, ClaimReference, Expansion, NodeTerm, PROVISIONED_BY, RETAINED_DATA_LABEL, RETAINED_LABEL, ResizeStatus,
-    RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL, StorageClass, Volume, VolumeUsage, copy_claim_name, retained_for,
+    Claim, ClaimReference, Expansion, FENCE_LABEL, FENCED_UID, NodeTerm, PROVISIONED_BY, RETAINED_DATA_LABEL,
+    RETAINED_LABEL, ResizeStatus, RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL, StorageClass, Volume, VolumeUsage,
+    copy_claim_name, is_fence_reference, lent_claim_name, retained_for,
 };
 pub use subject::{Nouns, Subject};
 pub use topology::{

@@ -9,22 +9,6 @@ pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 /// once, and several members may be migrated from it at the same time.
 pub const RELOCATION_TAINT: &str = "kubectl-stateful.io/migrating-";
 
-/// The prefix of [`fence_taint`]. The value of the taint is the name of the member.
-pub const FENCE_TAINT: &str = "kubectl-stateful.io/fenced-";
-
-/// The key of the taint that keeps a failed primary from starting. Unlike a cordon, `kubectl uncordon` does not remove it.
-///
-/// It has no uid: a StatefulSet that is recreated gets the same PVCs, so it must find the fence.
-pub fn fence_taint(namespace: &super::Namespace, member: &super::PodName) -> String {
-    format!("{FENCE_TAINT}{}", super::storage::short_hash(&format!("{namespace}.{member}")))
-}
-
-/// The label of the PVs of a failed primary: the part of its fence that outlasts the Node, which a cloud deletes by itself.
-///
-/// The scheduler starts no pod whose PV names another region than the node, unless the node has no zone or region at all. No driver of local
-/// volumes sets this deprecated key.
-pub const FENCE_LABEL: (&str, &str) = ("failure-domain.beta.kubernetes.io/region", "kubectl-stateful-fenced");
-
 /// The value of the taints of migrations, which identifies their StatefulSet even after it was recreated.
 pub fn relocation_taint_value(namespace: &super::Namespace, workload: &str) -> String {
     super::storage::short_hash(&format!("{namespace}.{workload}"))

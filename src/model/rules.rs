@@ -81,7 +81,6 @@ rules! {
     Unsupported: "the engine and the volumes must support the operation";
     Unverified: "untested operations need --unverified";
     ToZero: "scaling to zero must be requested explicitly";
-    Nothing: "--finish needs an old volume or an out-of-service taint to remove";
     ExpectedPrimary: "the primary must be the expected one (--expected-primary)";
 
     // Other controllers
@@ -142,7 +141,7 @@ rules! {
     PrimaryRunning allow DataLoss: "a primary that still runs accepts writes after the data loss was measured";
     Loss: "no more than --accept-loss may be lost";
     Unreachable allow DataLoss: "an unreachable replica may have newer data than the candidate; this run does not fence it";
-    Fence: "a taint must keep the member off its node";
+    Fence: "the member must not start again with its old volumes";
     NodeOff allow NodeOff: "a node that sends no heartbeats must be off";
 
     // Replication
@@ -156,7 +155,6 @@ rules! {
     Errant allow Consistency: "no replica may have transactions that the primary does not have";
     Filters allow Consistency: "the new primary and its replicas must have all data";
     Events allow Consistency: "scheduled events must run on the primary, and only there";
-    OwnWrites allow Consistency: "a member that starts empty must get the writes that it once made as the primary";
     Subscribers allow DataLoss: "subscribers of logical replication must keep their position";
     Unlogged allow DataLoss: "all tables must be replicated";
     Durability allow DataLoss: "the new primary must keep data as well as the old one";

@@ -64,13 +64,13 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// The PVs of a member that come from the volumeClaimTemplates of its StatefulSet. It needs no pod.
-    pub fn volumes_of(&self, set: &Workload, member: &PodName) -> impl Iterator<Item = &Volume> {
+    /// The PVCs of a member that name a PV, each with that PV.
+    pub fn volumes_of(&self, set: &Workload, member: &PodName) -> impl Iterator<Item = (&Claim, &Volume)> {
         set.claim_templates.iter().filter_map(move |template| {
             let name = format!("{}-{member}", template.name);
             let claim =
                 self.claims.iter().find(|one| one.meta.namespace == set.meta.namespace && one.meta.name == name)?;
-            self.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)
+            Some((claim, self.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)?))
         })
     }
 

@@ -20,6 +20,25 @@ pub const SUCCESSOR_LABEL: &str = "kubectl-stateful.io/successor";
 /// at that time: as long as that pod is pending, the member has not started.
 pub const SWAPPED_LABEL: &str = "kubectl-stateful.io/swapped";
 
+/// The label of a fenced PV. Its value is the reclaim policy that the PV had before.
+///
+/// The fence is a reference to another PVC than that of the member. That PVC is then `Lost`: the scheduler places no pod with it, no kubelet
+/// mounts it, and it cannot get another volume. No Node takes part, because clouds delete those by themselves.
+pub const FENCE_LABEL: &str = "kubectl-stateful.io/fenced";
+
+/// The uid in the reference of a fenced PV. No PVC has it.
+pub const FENCED_UID: &str = "fenced";
+
+/// The name of the temporary PVC with which a helper pod mounts the fenced volume of a PVC.
+pub fn lent_claim_name(claim: &str) -> String {
+    format!("kubectl-stateful-fenced-{claim}")
+}
+
+/// Whether a PV with this reference to a PVC cannot be used by its member.
+pub fn is_fence_reference(name: &str, uid: &str) -> bool {
+    uid == FENCED_UID || name.starts_with(&lent_claim_name(""))
+}
+
 /// The data on a retained PV.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "lowercase")]
@@ -30,6 +49,8 @@ pub enum RetainedData {
     Copy,
     /// A copy of a volume that had a read error, or whose node was down.
     Rescued,
+    /// The data of a former primary, whose unreplicated writes were given up when it was fenced.
+    Replaced,
     /// Data that the current volume of the member may lack.
     Unique,
 }
@@ -45,7 +66,7 @@ impl RetainedData {
     pub fn of(volume: &Volume, volumes: &[Volume]) -> Self {
         let labelled = |volume: &Volume| {
             let word = volume.meta.labels.get(RETAINED_DATA_LABEL).map(String::as_str);
-            [Self::Superseded, Self::Copy, Self::Rescued]
+            [Self::Superseded, Self::Copy, Self::Rescued, Self::Replaced]
                 .into_iter()
                 .find(|data| Some(data.word()) == word)
                 .unwrap_or(Self::Unique)
@@ -70,6 +91,9 @@ impl RetainedData {
             Self::Superseded => format!("the data of {member} from before its migration or rebuild"),
             Self::Copy => format!("an unused copy of the data of {member}"),
             Self::Rescued => format!("a copy of the data of {member}, whose own volume could not be read"),
+            Self::Replaced => {
+                format!("the data of {member} as the former primary, with any writes that its successor never received")
+            }
             Self::Unique => format!("data of {member} that its current volume may lack"),
         }
     }
@@ -218,10 +242,20 @@ pub struct Volume {
 }
 
 impl Volume {
-    /// Whether it belongs to a failed primary, and has [`super::FENCE_LABEL`].
+    /// Whether it belongs to a former primary, which cannot start with it: see [`FENCE_LABEL`].
     pub fn is_fenced(&self) -> bool {
-        let (key, value) = super::FENCE_LABEL;
-        self.meta.labels.get(key).is_some_and(|own| own == value)
+        self.meta.labels.contains_key(FENCE_LABEL)
+            && self.claim.as_ref().is_some_and(|claim| is_fence_reference(claim.name.as_str(), claim.uid.as_str()))
+    }
+
+    /// Whether its node affinity allows this node.
+    pub fn is_accessible_from(&self, node: &Node) -> bool {
+        self.node_terms.is_empty() || self.node_terms.iter().any(|term| term.matches(node))
+    }
+
+    /// Its reclaim policy without a fence.
+    pub fn own_reclaim_policy(&self) -> &str {
+        self.meta.labels.get(FENCE_LABEL).unwrap_or(&self.reclaim_policy)
     }
 
     pub fn name(&self) -> VolumeName {

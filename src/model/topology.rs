@@ -186,6 +186,9 @@ pub struct Member {
     pub timeline: Option<u32>,
     /// Its replication position, as the engine writes it.
     pub position: Option<String>,
+    /// For one of several primaries: the data that the others lack, as the object of a sentence.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unshared: Option<String>,
     /// Whether commits wait for it; `None` for a primary, or if the engine has no synchronous replication.
     pub sync: Option<SyncState>,
     /// Its client sessions.
@@ -225,6 +228,7 @@ impl Member {
             incomplete: None,
             timeline: None,
             position: None,
+            unshared: None,
             sync: None,
             sessions: Known::unknown(why),
             system_id: None,

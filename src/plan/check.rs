@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{ObjectRef, PlannedState, Relocation, WorkloadRef};
+use super::{BoundVolume, ObjectRef, PlannedState, Relocation, WorkloadRef};
 use crate::model::{AddressList, NodeName, PodName};
 
 /// A condition that a step requires or waits for.
@@ -113,6 +113,8 @@ pub enum MemberIs {
     Evicted { node: NodeName, stopped: bool },
     /// Without a scheduled pod, except the one that was terminating.
     NotScheduled { terminating: Option<ObjectRef> },
+    /// Unable to start: all these volumes are fenced.
+    Fenced(Vec<BoundVolume>),
     /// Scheduled with new volumes: from now on it may write to them.
     ScheduledOn {
         /// `None` if the scheduler chooses the node.
@@ -155,7 +157,6 @@ pub enum VolumeIs {
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum NodeIs {
     Cordoned(bool),
-    Ready,
     /// Ready for long enough that its kubelet has stopped its old pods.
     Stable,
     /// Without a heartbeat since the one at this time.

@@ -127,14 +127,8 @@ pub enum Effect {
         /// Whether to cordon it.
         cordoned: bool,
     },
-    /// Adds or removes the taint that keeps a failed primary from starting on the node of its volumes.
-    Fence {
-        node: ObjectRef,
-        /// The failed primary.
-        member: PodName,
-        /// Whether to add the taint.
-        fenced: bool,
-    },
+    /// Takes its volumes from a member, so that no new pod of it can start, or returns them. See [`FENCE_LABEL`](crate::model::FENCE_LABEL).
+    Fence { member: PodName, volumes: Vec<BoundVolume>, fenced: bool },
     /// Adds the out-of-service taint to a node that is down, or removes it. With the taint, Kubernetes force-deletes the pods there and
     /// detaches their volumes without its kubelet.
     OutOfService {
@@ -147,7 +141,7 @@ pub enum Effect {
     /// Deletes a pod. The StatefulSet controller recreates it.
     DeletePod {
         pod: ObjectRef,
-        /// The grace period in seconds; never 0, which would force the deletion while the containers may still run.
+        /// The grace period in seconds. 0 does not wait for a kubelet that is down, and is only for a member that gets new volumes.
         grace_seconds: u32,
     },
     /// Evicts a pod, which respects PDBs. The StatefulSet controller recreates it.
@@ -168,7 +162,36 @@ pub enum Effect {
         helper: String,
         /// The member whose volumes it mounts.
         member: PodName,
+        /// Its fenced volumes, whose temporary PVCs are deleted as well.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        fenced: Vec<BoundVolume>,
     },
+}
+
+/// A PVC of a member, and its PV.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BoundVolume {
+    pub claim: ObjectRef,
+    pub volume: ObjectRef,
+}
+
+/// The volumes of a helper pod.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum HelperVolumes {
+    /// Those of a fenced member, through temporary PVCs.
+    Fenced(Vec<BoundVolume>),
+    /// The new volumes of a rebuild.
+    Replacements,
+    /// Those of a member that is added. Their PVCs are created from the templates.
+    First,
+}
+
+impl HelperVolumes {
+    /// The fenced ones, if any.
+    pub fn fenced(&self) -> &[BoundVolume] {
+        if let Self::Fenced(volumes) = self { volumes } else { &[] }
+    }
 }
 
 /// A helper pod on the volumes of a member that is down, built like the pods of the StatefulSet.
@@ -179,13 +202,9 @@ pub struct HelperPod {
     pub name: String,
     /// The member whose volumes it mounts.
     pub member: PodName,
-    /// The member's PVCs.
-    pub claims: Vec<ObjectRef>,
-    /// Whether it mounts the new volumes of a rebuild instead, beside the running member.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub on_new_volumes: bool,
-    /// The node on which its volumes can be mounted.
-    pub node: ObjectRef,
+    pub volumes: HelperVolumes,
+    /// The node on which its volumes are mounted; `None` if the scheduler chooses one, as for a member.
+    pub node: Option<NodeName>,
     /// The container in the StatefulSet's template whose image and environment it uses.
     pub container: ContainerName,
     pub description: String,
@@ -267,16 +286,14 @@ impl std::fmt::Display for Effect {
             Self::OutOfService { node, tainted: false, .. } => {
                 write!(f, "remove the out-of-service taint from node/{}", node.name)
             }
-            Self::Fence { node, member, fenced: true } => {
-                write!(f, "fence {member}: taint node/{}, and label its PVs", node.name)
-            }
-            Self::Fence { node, member, fenced: false } => {
-                write!(f, "unfence {member}: remove the taint from node/{}, and the label from its PVs", node.name)
-            }
+            Self::Fence { member, fenced: true, .. } => write!(f, "fence {member}: unbind its volumes, and keep them"),
+            Self::Fence { member, fenced: false, .. } => write!(f, "unfence {member}: bind its volumes again"),
+            Self::DeletePod { pod, grace_seconds: 0 } => write!(f, "force-delete pod/{}", pod.name),
             Self::DeletePod { pod, .. } => write!(f, "delete pod/{}", pod.name),
             Self::Evict { pod } => write!(f, "evict pod/{}", pod.name),
             Self::Relocate { stage, relocation } => f.write_str(&stage.description(relocation)),
             Self::RunHelperPod(helper) => f.write_str(&helper.description),
+            Self::DeleteHelperPod { fenced, .. } if fenced.is_empty() => write!(f, "delete the helper pod"),
             Self::DeleteHelperPod { member, .. } => write!(f, "make sure no helper pod uses the volumes of {member}"),
         }
     }
@@ -399,9 +416,7 @@ impl Effect {
                 let verbs = ["get", "list", "patch"].into_iter().chain(orphaned.then_some("delete"));
                 verbs.map(|verb| Permission::new(verb, "", "persistentvolumes")).collect()
             }
-            Self::Fence { .. } => [("get", "nodes"), ("patch", "nodes"), ("patch", "persistentvolumes")]
-                .map(|(verb, resource)| Permission::new(verb, "", resource))
-                .into(),
+            Self::Fence { .. } => storage_permissions(&["get", "patch"]),
             Self::Cordon { .. } | Self::OutOfService { .. } => {
                 vec![Permission::new("get", "", "nodes"), Permission::new("patch", "", "nodes")]
             }
@@ -415,16 +430,33 @@ impl Effect {
                 Permission::new("create", "snapshot.storage.k8s.io", "volumesnapshots"),
             ],
             Self::Wait { .. } => Vec::new(),
-            Self::RunHelperPod(_) => vec![
-                Permission::new("get", "apps", "statefulsets"),
-                Permission::new("get", "", "persistentvolumeclaims"),
-                Permission::new("get", "", "pods"),
-                Permission::new("create", "", "pods"),
-                Permission::new("create", "", "pods/exec"),
-            ],
-            Self::DeleteHelperPod { .. } => {
-                vec![Permission::new("get", "", "pods"), Permission::new("delete", "", "pods")]
+            Self::RunHelperPod(helper) => helper.permissions(),
+            Self::DeleteHelperPod { fenced, .. } => {
+                let storage = storage_permissions(&["get", "delete"]).into_iter().filter(|_| !fenced.is_empty());
+                ["get", "delete"].map(|verb| Permission::new(verb, "", "pods")).into_iter().chain(storage).collect()
             }
         }
     }
+}
+
+impl HelperPod {
+    fn permissions(&self) -> Vec<Permission> {
+        let mut needed = match self.volumes {
+            HelperVolumes::Fenced(_) => storage_permissions(&["get", "create", "patch"]),
+            HelperVolumes::Replacements => Vec::new(),
+            HelperVolumes::First => vec![Permission::new("create", "", "persistentvolumeclaims")],
+        };
+        needed.extend(
+            [("get", "pods"), ("create", "pods"), ("create", "pods/exec")]
+                .map(|(verb, kind)| Permission::new(verb, "", kind)),
+        );
+        needed.push(Permission::new("get", "apps", "statefulsets"));
+        needed
+    }
+}
+
+/// The permissions to change the PVC of a PV, and these verbs for PVCs.
+fn storage_permissions(claim_verbs: &[&'static str]) -> Vec<Permission> {
+    let claims = claim_verbs.iter().map(|verb| Permission::new(verb, "", "persistentvolumeclaims"));
+    claims.chain(["get", "patch"].map(|verb| Permission::new(verb, "", "persistentvolumes"))).collect()
 }

@@ -34,7 +34,7 @@ use crate::model::{
 pub use check::{
     Check, ClaimIs, EngineCheck, HelperIs, MemberIs, NodeIs, PodIs, RolesHave, RouteIs, SafeTo, SetHas, VolumeIs,
 };
-pub use effect::{AppliedWhen, Effect, EndpointTarget, HELPER_INPUT, HelperPod, Process};
+pub use effect::{AppliedWhen, BoundVolume, Effect, EndpointTarget, HELPER_INPUT, HelperPod, HelperVolumes, Process};
 pub use event::{Amount, Event};
 pub use operation::Operation;
 pub use permission::Permission;
@@ -138,8 +138,8 @@ pub enum Goal {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         empty: bool,
     },
-    /// Delete the old volumes of a member after its migration.
-    Finish { pod: PodName },
+    /// Delete the old volumes that migrations and rebuilds have kept.
+    Cleanup,
     /// Replace the pod of a member.
     Restart { pod: PodName },
     /// Keep the controller from replacing pods, or let it do so again.
@@ -174,8 +174,9 @@ impl std::fmt::Display for Goal {
             Self::Migrate { pod, from, to: Some(to), empty } => {
                 write!(f, "{} {pod} {from} -> {to}", if *empty { "rebuild" } else { "migrate" })
             }
+            Self::Migrate { pod, to: None, empty: true, .. } => write!(f, "rebuild {pod}"),
             Self::Migrate { pod, from, to: None, .. } => write!(f, "migrate {pod} off {from}"),
-            Self::Finish { pod } => write!(f, "cleanup after the migration of {pod}"),
+            Self::Cleanup => write!(f, "cleanup"),
             Self::Restart { pod } => write!(f, "restart {pod}"),
             Self::Rollout { held: true } => write!(f, "hold rollout"),
             Self::Rollout { held: false } => write!(f, "end rollout"),
@@ -188,12 +189,23 @@ impl std::fmt::Display for Goal {
     }
 }
 
-/// A word that must be typed at the prompt in addition to the confirmation.
+/// A risk that the user accepts by typing a word instead of `y`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Confirmation {
     /// The statement that the user confirms: "unreplicated transactions on db-0 are lost".
     pub statement: String,
     pub word: String,
+}
+
+/// A former primary that does not run after a promotion.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct AbsentMember {
+    pub pod: PodName,
+    /// The node that is down, if that is the reason.
+    pub node: Option<NodeName>,
+    /// Otherwise a failover manager makes it a replica when it returns.
+    pub is_fenced: bool,
 }
 
 /// All steps of a change, in order.
@@ -241,7 +253,7 @@ pub struct Plan {
     /// Notes that apply only until the run has finished.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub interim_notes: Vec<String>,
-    /// The words to type at the prompt. `--yes` with the corresponding flags replaces them.
+    /// The word of the last one confirms the plan. `--yes` with the corresponding flags replaces it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub confirmations: Vec<Confirmation>,
     /// The longest time from the end of the first step of the downtime to the end of the point of no return. After it, the run is undone.
@@ -253,6 +265,9 @@ pub struct Plan {
     /// In a failover: the replicas that did not respond, or had diverged. The checks of the engine leave them out while that lasts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unreachable: Vec<PodName>,
+    /// The former primaries that it does not let rejoin.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub absent: Vec<AbsentMember>,
     /// The PVCs of the members. They identify a member whose pod was replaced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub claims: Vec<ObjectRef>,
@@ -315,6 +330,7 @@ impl Plan {
             cleanup_notes: Vec::new(),
             interim_notes: Vec::new(),
             unreachable: Vec::new(),
+            absent: Vec::new(),
             part_of: None,
             ..self.clone()
         }

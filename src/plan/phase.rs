@@ -63,8 +63,9 @@ pub enum OnFailure {
     /// It is ended, if it has left nothing to revert: it must not block the repair. Such a run only goes forward, so it cannot be undone
     /// once it has finished.
     Close,
-    /// The goal is achieved. If the first of these steps waits in vain for a node, that is no failure.
-    StayPending,
+    /// The new primary accepts writes, and these steps only bring another member back. The run ends, also on Ctrl-C, so that it does not block
+    /// the `rebuild` of that member.
+    Conclude,
 }
 
 /// What becomes of a run that stops for any reason, until the last step of the phases with this rule has begun.
@@ -188,11 +189,6 @@ impl Plan {
     /// The downtime, and the further steps until commits succeed.
     pub fn outage(&self) -> Option<RangeInclusive<usize>> {
         self.span(|phase| phase.outage.is_some())
-    }
-
-    /// The first step that may wait for a node that is down.
-    pub fn first_pending_step(&self) -> Option<usize> {
-        self.span(|phase| phase.on_failure == OnFailure::StayPending).map(|steps| *steps.start())
     }
 
     /// The step after which nothing can be undone.

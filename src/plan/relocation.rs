@@ -67,6 +67,9 @@ pub struct Relocation {
     /// Whether the other members are not known to have all data of a member that is rebuilt.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_have_diverged: bool,
+    /// Whether the member is a former primary that was fenced before its rebuild.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_fenced: bool,
 }
 
 impl RunId {
@@ -237,7 +240,7 @@ impl Stage {
             }
             Self::Finish => "copy the remaining changes, and verify the copy".to_owned(),
             Self::Swap if relocation.empty => {
-                format!("bind {names} to the new {volume} on {target}; {member} resyncs from the other members")
+                format!("bind {names} to the new {volume}, and start {member}")
             }
             Self::SwapBack if relocation.empty => {
                 format!("evict {member}, and bind {names} to {old} again")

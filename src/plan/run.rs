@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{Effect, FORMAT, Goal, OnFailure, OnInterruption, Plan, ResizeEffect, RunId, Stage, Step, Undo, UndoRules};
 use crate::model::{PodName, Rule};
-use crate::phrase::count;
 
 /// How long the roles count as known after a run has paused writes. A manual promotion is unlikely within this time.
 pub const ROLES_KNOWN_FOR: SignedDuration = SignedDuration::from_mins(5);
@@ -34,13 +33,6 @@ pub enum JournalEvent {
     Done { step: usize },
     /// A step failed.
     Failed { step: usize, why: String },
-    /// The plan has achieved its goal, and the remaining steps wait for a node that is down.
-    Pending {
-        /// The first of these steps.
-        step: usize,
-        /// The unmet condition.
-        why: String,
-    },
     /// The run was interrupted by a person.
     Interrupted {
         /// The step that was running.
@@ -60,11 +52,9 @@ pub enum JournalEvent {
 impl JournalEvent {
     fn step(&self) -> Option<usize> {
         match self {
-            Self::Began { step }
-            | Self::Done { step }
-            | Self::Failed { step, .. }
-            | Self::Pending { step, .. }
-            | Self::Interrupted { step } => Some(*step),
+            Self::Began { step } | Self::Done { step } | Self::Failed { step, .. } | Self::Interrupted { step } => {
+                Some(*step)
+            }
             Self::Opened | Self::Resumed | Self::Finished | Self::Undone { .. } | Self::Abandoned => None,
         }
     }
@@ -96,13 +86,6 @@ pub enum RunStatus {
     Open,
     /// It stopped at a step.
     Stopped { step: usize, why: String },
-    /// The plan has achieved its goal, and the remaining steps wait for a node that is down.
-    Pending {
-        /// The first of these steps.
-        step: usize,
-        /// The unmet condition.
-        why: String,
-    },
     /// Everything is done.
     Finished,
     /// Another run has undone it.
@@ -162,7 +145,6 @@ impl Run {
                 | JournalEvent::Began { .. }
                 | JournalEvent::Done { .. }
                 | JournalEvent::Failed { .. }
-                | JournalEvent::Pending { .. }
                 | JournalEvent::Interrupted { .. }
                 | JournalEvent::Finished
                 | JournalEvent::Abandoned
@@ -179,7 +161,6 @@ impl Run {
             Some(JournalEvent::Undone { by }) => RunStatus::Undone { by: by.clone() },
             Some(JournalEvent::Abandoned) => RunStatus::Abandoned,
             Some(JournalEvent::Failed { step, why }) => RunStatus::Stopped { step: *step, why: why.clone() },
-            Some(JournalEvent::Pending { step, why }) => RunStatus::Pending { step: *step, why: why.clone() },
             Some(JournalEvent::Interrupted { step }) => {
                 RunStatus::Stopped { step: *step, why: "interrupted".to_owned() }
             }
@@ -201,10 +182,6 @@ impl Run {
         match self.status() {
             RunStatus::Open => Some(format!("{goal}, {}/{steps} steps done", self.steps_done())),
             RunStatus::Stopped { step, why } => Some(format!("{goal} stopped at step {} of {steps}: {why}", step + 1)),
-            RunStatus::Pending { step, why } => Some(format!(
-                "{goal} done, {} pending (when it last ran: {why})",
-                count(steps.saturating_sub(step), "step")
-            )),
             RunStatus::Finished | RunStatus::Undone { .. } | RunStatus::Abandoned => None,
         }
     }
@@ -239,7 +216,11 @@ impl Run {
     pub fn lasting_effects(&self) -> Vec<&Effect> {
         let mut effects: Vec<&Effect> = Vec::new();
         for (index, step) in self.plan.steps().enumerate() {
-            let Undo::Reverse(reversal) = &step.undo else { continue };
+            let Undo::Reverse(reversal) = &step.undo else {
+                let is_fence = matches!(step.effect, Effect::Fence { fenced: true, .. });
+                effects.extend((is_fence && self.progress(index) != Progress::Waiting).then_some(&step.effect));
+                continue;
+            };
             let reverted = effects.iter().position(|effect| **effect == reversal.effect);
             match (self.progress(index), reverted) {
                 (Progress::Done, Some(reverted)) => _ = effects.remove(reverted),
@@ -301,15 +282,10 @@ impl Run {
         self.plan.downtime().is_some_and(|steps| self.progress(*steps.start()) != Progress::Waiting)
     }
 
-    /// Whether a step that is done must run again when the run is resumed.
+    /// Whether a step that is done must run again when the run is resumed: a member that is copied has kept running, and its changes since
+    /// then may not fit into the downtime.
     pub fn is_outdated(&self, step: &Step) -> bool {
-        // The member has kept running, and its changes since then may not fit into the downtime.
-        let is_live_copy = matches!(step.effect, Effect::Relocate { stage: Stage::Copy, .. });
-        // `kubectl apply` may revert a redirection long before the node is back and the plan repeats it.
-        let mut pending = self.plan.steps().enumerate().skip(self.plan.first_pending_step().unwrap_or(usize::MAX));
-        is_live_copy && !self.has_started_downtime()
-            || step.effect.redirects_clients()
-                && pending.any(|(index, other)| other == step && self.progress(index) == Progress::Waiting)
+        matches!(step.effect, Effect::Relocate { stage: Stage::Copy, .. }) && !self.has_started_downtime()
     }
 
     /// Whether it has paused writes a moment ago, and was neither resumed nor suspended since.
@@ -340,11 +316,7 @@ impl Run {
         let event = match undo.status() {
             RunStatus::Finished => JournalEvent::Undone { by: undo.plan.id.clone() },
             RunStatus::Abandoned if !was_too_late => JournalEvent::Abandoned,
-            RunStatus::Abandoned
-            | RunStatus::Open
-            | RunStatus::Stopped { .. }
-            | RunStatus::Pending { .. }
-            | RunStatus::Undone { .. } => return,
+            RunStatus::Abandoned | RunStatus::Open | RunStatus::Stopped { .. } | RunStatus::Undone { .. } => return,
         };
         self.entries
             .extend(undo.entries.last().filter(|_| is_own_undo).map(|end| JournalEntry { event, ..end.clone() }));

@@ -15,8 +15,6 @@ pub enum Sequence {
     Migration { pod: PodName, options: MigrateOptions },
     /// `migrate --off-node`.
     Evacuation(Evacuation),
-    /// `migrate --finish` for the other members of the StatefulSet.
-    Cleanup,
 }
 
 /// The members that are still to leave a node.
@@ -51,7 +49,6 @@ impl Sequence {
         match self {
             Self::Rolling(rolling) => rolling.kind.noun(),
             Self::Migration { .. } | Self::Evacuation(_) => "migration",
-            Self::Cleanup => "cleanup",
         }
     }
 
@@ -61,7 +58,6 @@ impl Sequence {
             Self::Evacuation(evacuation) if !evacuation.later.is_empty() => return Some("other members of a node"),
             Self::Rolling(rolling) => &rolling.storage.as_ref()?.copy,
             Self::Migration { options, .. } | Self::Evacuation(Evacuation { options, .. }) => &options.copy,
-            Self::Cleanup => return None,
         };
         copy.image.as_ref().map(|_| "an image for the copy pods")
     }

@@ -1,38 +1,56 @@
 //! The steps of a helper pod that prepares the volumes of a member.
 
-use crate::engine::Rejoin;
-use crate::model::{ContainerName, PodName, helper_pod_name};
-use crate::plan::{Check, Effect, HelperIs, HelperPod, ObjectRef, Step, Timeout, Undo};
+use super::Situation;
+use super::promote::member_server;
+use crate::engine::{Rebuild, RebuildRequest, Rejoin};
+use crate::model::{ContainerName, NodeName, PodName, helper_pod_name};
+use crate::plan::{BoundVolume, Check, Effect, HelperIs, HelperPod, HelperVolumes, Step, Timeout, Undo};
 
 /// The timeout for the pod to stop.
 const STOP_TIMEOUT: Timeout = Timeout::seconds(120);
 
-/// Describes the pod, without its PVCs.
-pub(super) fn pod(member: &PodName, node: &ObjectRef, container: &ContainerName, rejoin: &Rejoin) -> HelperPod {
-    let Rejoin { description, operation, input, port, .. } = rejoin.clone();
-    let (name, member, node, container) = (helper_pod_name(member), member.clone(), node.clone(), container.clone());
-    HelperPod {
-        name,
-        member,
-        claims: Vec::new(),
-        on_new_volumes: false,
-        node,
-        container,
-        description,
-        operation,
-        input,
-        port,
-    }
+/// Asks the engine how a member gets its data onto empty volumes.
+pub(super) fn plan_fill(situation: &Situation<'_>, name: &PodName) -> Rebuild {
+    let servers: Vec<_> =
+        situation.database.rows.iter().filter_map(|row| member_server(situation, &row.pod).ok()).collect();
+    let request = RebuildRequest { workload: situation.workload, name, servers: &servers };
+    situation.with_answers(|answers| situation.engine.rebuild(answers, &request))
 }
 
-pub(super) fn run_step(pod: HelperPod, undo: Undo, timeout: Timeout) -> Step {
-    let ensures = vec![Check::Helper(pod.name.clone(), HelperIs::Successful)];
-    Step { ensures, ..Step::idempotent(Effect::RunHelperPod(Box::new(pod)), undo, timeout) }
+/// Runs a helper pod, and deletes it. With new volumes it can be undone; on fenced ones it changes data.
+pub(super) fn steps(
+    (member, container): (&PodName, &ContainerName),
+    (volumes, node): (HelperVolumes, Option<NodeName>),
+    work: &Rejoin,
+) -> [Step; 2] {
+    let Rejoin { description, operation, input, port, why, timeout, .. } = work.clone();
+    let (name, delete) = (helper_pod_name(member), delete_step(member, volumes.fenced()));
+    let undo = match volumes {
+        HelperVolumes::Fenced(_) => Undo::Impossible { why },
+        HelperVolumes::Replacements | HelperVolumes::First => {
+            Undo::by(delete.effect.clone(), delete.applied_when.clone(), delete.ensures.clone())
+        }
+    };
+    let ensures = vec![Check::Helper(name.clone(), HelperIs::Successful)];
+    let (member, container) = (member.clone(), container.clone());
+    let pod = HelperPod { name, member, volumes, node, container, description, operation, input, port };
+    [Step { ensures, ..Step::idempotent(Effect::RunHelperPod(Box::new(pod)), undo, timeout) }, delete]
 }
 
-pub(super) fn delete_step(member: &PodName) -> Step {
+pub(super) fn delete_step(member: &PodName, fenced: &[BoundVolume]) -> Step {
     let helper = helper_pod_name(member);
     let ensures = vec![Check::Helper(helper.clone(), HelperIs::Deleted)];
     let undo = Undo::NotNeeded { why: "the helper pod is no longer needed".to_owned() };
-    Step { ensures, ..Step::idempotent(Effect::DeleteHelperPod { helper, member: member.clone() }, undo, STOP_TIMEOUT) }
+    let effect = Effect::DeleteHelperPod { helper, member: member.clone(), fenced: fenced.to_vec() };
+    Step { ensures, ..Step::idempotent(effect, undo, STOP_TIMEOUT) }
+}
+
+/// Makes the first of these steps wait for `checks` too.
+pub(super) fn once(checks: impl IntoIterator<Item = Check>, mut steps: Vec<Step>) -> Vec<Step> {
+    if let Some(first) = steps.first_mut() {
+        first.requires.splice(..0, checks);
+        // The member starts during this wait, and may recover for a long time.
+        first.timeout = Rebuild::TIMEOUT;
+    }
+    steps
 }

@@ -32,8 +32,10 @@ mod undo;
 mod verified;
 
 pub use checks::{current_pod, data_loss_probe, judge, possible_other_primary, writable_replica};
-pub use migrate::{Migrate, Strategy, choose_volume, finish, migrate, migration_state};
-pub use promote::{AcceptedLoss, Candidate, Promote, candidates, measure_data_loss, promote, promoted_set, repair};
+pub use migrate::{
+    Cleanup, Migrate, Strategy, choose_volume, cleanup, members_with_leftovers, migrate, migration_state,
+};
+pub use promote::{Candidate, Promote, candidates, measure_data_loss, promote, promoted_set, repair};
 pub use resize::{
     ContainerResize, ContainerSizes, Quota, check_fit, check_quotas, plan_recreation, resize_containers, storage_notes,
     usage_probe,

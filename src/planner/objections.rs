@@ -64,10 +64,7 @@ fn check_partition(situation: &Situation<'_>) -> Option<Objection> {
 
 /// The word to type for a node that sends no heartbeats.
 pub(super) fn node_off_confirmation(node: &str) -> Confirmation {
-    Confirmation {
-        statement: format!("make sure that node/{node} is off, and nothing runs on it"),
-        word: node.to_owned(),
-    }
+    Confirmation { statement: format!("node/{node} is powered off, and nothing runs on it"), word: node.to_owned() }
 }
 
 /// Refuses because the node was not confirmed to be off, and there is no prompt.

@@ -4,7 +4,9 @@ use super::promote::old_primary::SAFE_RESTART_ANNOTATION;
 use crate::analyze::{POD_NAME_LABEL, group_by_objects, is_primary_label, selects_labels};
 use crate::engines;
 use crate::model::{AddressList, Pod, PodName, Snapshot, Volume, Workload, helper_pod_name, is_name, parse_ordinal};
-use crate::plan::{Effect, EndpointTarget, ObjectRef, Plan, Relocation, RequiredReads, ResizeEffect};
+use crate::plan::{
+    BoundVolume, Effect, EndpointTarget, Goal, ObjectRef, Plan, Relocation, RequiredReads, ResizeEffect,
+};
 
 /// Checks what needs no cluster: the plan has only known operations with valid arguments, and names only members of its StatefulSet.
 ///
@@ -51,15 +53,21 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
         Effect::Label { key, from, to, .. } => from.iter().chain(to).any(|value| is_primary_label(key, value)),
         Effect::Annotate { key, .. } => key == SAFE_RESTART_ANNOTATION,
         Effect::HoldRollout { set, .. } | Effect::SetTemplate { set, .. } => plan.statefulsets().any(|own| own == set),
-        Effect::DeletePod { grace_seconds, .. } => *grace_seconds > 0,
+        Effect::DeletePod { grace_seconds, .. } => {
+            *grace_seconds > 0 || matches!(plan.goal, Goal::Migrate { empty: true, .. })
+        }
+        Effect::Fence { member, volumes, .. } => are_of_member(volumes, member),
         Effect::Relocate { relocation, .. } => is_valid_relocation(relocation),
         Effect::RunHelperPod(helper) => {
             helper.name == helper_pod_name(&helper.member)
+                && are_of_member(helper.volumes.fenced(), &helper.member)
                 && engines::is_pipe(&helper.input.operation, &helper.operation)
         }
         Effect::Pipe { from, into, .. } => engines::is_pipe(&from.operation, &into.operation),
         Effect::PipeToNewPod { from, operation, .. } => engines::is_pipe(&from.operation, operation),
-        Effect::DeleteHelperPod { helper, member } => *helper == helper_pod_name(member),
+        Effect::DeleteHelperPod { helper, member, fenced } => {
+            *helper == helper_pod_name(member) && are_of_member(fenced, member)
+        }
         Effect::Resize(_)
         | Effect::SnapshotClaims { .. }
         | Effect::SetReplicas { .. }
@@ -69,12 +77,15 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
         | Effect::DeleteClaim { .. }
         | Effect::DeleteVolume { .. }
         | Effect::Cordon { .. }
-        | Effect::Fence { .. }
         | Effect::OutOfService { .. }
         | Effect::Evict { .. }
         | Effect::Wait { .. } => true,
     };
     require(is_planned_by_this_program, format!("this program never plans the step {:?}", effect.to_string()))
+}
+
+fn are_of_member(volumes: &[BoundVolume], member: &PodName) -> bool {
+    volumes.iter().all(|one| one.claim.name.ends_with(&format!("-{member}")))
 }
 
 fn is_valid_relocation(Relocation { member, source, target, claims, .. }: &Relocation) -> bool {
@@ -119,17 +130,12 @@ fn unrelated_sets(workload: &Workload, snapshot: &Snapshot) -> Vec<String> {
 
 /// The nodes that an effect changes or uses, and on which the StatefulSet therefore must have a pod or a volume.
 fn nodes_of(effect: &Effect) -> Vec<&ObjectRef> {
-    if let Effect::Cordon { node, .. }
-    | Effect::Fence { node, fenced: true, .. }
-    | Effect::OutOfService { node, tainted: true, .. } = effect
-    {
+    if let Effect::Cordon { node, .. } | Effect::OutOfService { node, tainted: true, .. } = effect {
         vec![node]
-    } else if let Effect::Relocate { relocation, .. } = effect {
-        vec![&relocation.source.node]
-    } else if let Effect::RunHelperPod(helper) = effect
-        && !helper.on_new_volumes
+    } else if let Effect::Relocate { relocation, .. } = effect
+        && !(relocation.empty && relocation.is_in_place())
     {
-        vec![&helper.node]
+        vec![&relocation.source.node]
     } else {
         Vec::new()
     }
@@ -162,6 +168,13 @@ impl Scope<'_> {
                 found.extend(others.filter_map(|claim| self.foreign_claim(claim)));
             }
             Effect::DeleteVolume { volume, .. } => found.extend(self.foreign_volume(volume, None)),
+            // The effects themselves make sure that each PV is that of its PVC.
+            Effect::Fence { volumes, .. } | Effect::DeleteHelperPod { fenced: volumes, .. } => {
+                found.extend(volumes.iter().filter_map(|one| self.foreign_claim(&one.claim)));
+            }
+            Effect::RunHelperPod(helper) => {
+                found.extend(helper.volumes.fenced().iter().filter_map(|one| self.foreign_claim(&one.claim)));
+            }
             Effect::Relocate { relocation, .. } => {
                 found.extend(relocation.image.iter().map(|image| format!("the image {image}")));
                 for one in &relocation.claims {

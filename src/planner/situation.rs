@@ -8,10 +8,10 @@ use crate::analyze::{Analysis, Criteria};
 use crate::engine::{Engine, ProbeAnswers, RemovalRequest};
 use crate::engines;
 use crate::model::{
-    Accepted, Claim, ClaimName, ContainerName, Finding, Known, Namespace, NodeName, Objection, Pod, PodName,
-    ProbeOutput, RETAINED_LABEL, Resource, Role, Snapshot, Topology, Uid, Volume, Workload, retained_for,
+    Accepted, Change, Claim, ClaimName, Command, ContainerName, Finding, Known, Namespace, Node, NodeName, Objection,
+    Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource, Role, Snapshot, Topology, Uid, Volume, Workload, retained_for,
 };
-use crate::plan::{FORMAT, Goal, ObjectRef, Plan, RunId, WorkloadRef};
+use crate::plan::{BoundVolume, FORMAT, Goal, ObjectRef, Plan, RunId, WorkloadRef};
 
 /// Additional time for the kubelet to stop a pod after its grace period, in seconds.
 const STOP_MARGIN_SECONDS: u64 = 60;
@@ -95,6 +95,7 @@ impl<'a> Situation<'a> {
             cleanup_notes: Vec::new(),
             interim_notes: Vec::new(),
             unreachable: Vec::new(),
+            absent: Vec::new(),
             part_of: None,
             claims: self.snapshot.claims.iter().filter(is_mounted).map(|claim| ObjectRef::of(&claim.meta)).collect(),
             phases: Vec::new(),
@@ -179,6 +180,11 @@ impl<'a> Situation<'a> {
         crate::phrase::kubectl(&format!("stateful {subcommand} {{}}{flags} -n {{}}"), &[&name, namespace])
     }
 
+    /// The command that deletes the old volumes of the StatefulSet.
+    pub(super) fn cleanup_command(&self) -> String {
+        crate::phrase::kubectl("stateful cleanup {} -n {}", &[&self.workload.meta.name, self.namespace()])
+    }
+
     /// The rows of the members that remain if the StatefulSet keeps its first `replicas` ordinals, including those of other StatefulSets.
     pub(super) fn remaining(&self, replicas: u32) -> impl Iterator<Item = &Row> {
         let end = self.workload.first_ordinal.saturating_add(replicas);
@@ -247,6 +253,37 @@ impl<'a> Situation<'a> {
             claim.is_some_and(|claim| plan.claims.iter().any(|one| one.uid == claim.meta.uid))
         };
         !pod.claims.is_empty() && pod.claims.iter().all(|(_, name)| is_planned(name))
+    }
+
+    /// Whether a member cannot start, because it may be a former primary.
+    pub(super) fn is_fenced(&self, member: &PodName) -> bool {
+        self.snapshot.volumes_of(self.set_of(member.as_str()), member).any(|(_, volume)| volume.is_fenced())
+    }
+
+    /// The PVCs of a member that have a PV.
+    pub(super) fn bound_volumes(&self, member: &PodName) -> Vec<BoundVolume> {
+        let volumes = self.snapshot.volumes_of(self.set_of(member.as_str()), member);
+        volumes
+            .map(|(claim, volume)| BoundVolume {
+                claim: ObjectRef::of(&claim.meta),
+                volume: ObjectRef::of(&volume.meta),
+            })
+            .collect()
+    }
+
+    /// A node by its name; `None` if it was deleted.
+    pub(super) fn node(&self, name: &NodeName) -> Option<&'a Node> {
+        self.nodes.get(name.as_str())
+    }
+
+    /// Whether pods may still run on a node that cannot stop them. One that is deleted or out of service was declared to be off.
+    pub(super) fn is_silent(&self, node: &NodeName) -> bool {
+        self.node(node).is_some_and(|node| !node.is_ready() && !node.is_out_of_service())
+    }
+
+    /// The command that removes a pod without its kubelet.
+    pub(super) fn force_deletion(&self, pod: &PodName) -> Command {
+        Command::change(self.namespace(), Change::ForceDeletePod(pod.clone()))
     }
 
     /// The volumes that migrations of a member have retained.

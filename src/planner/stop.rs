@@ -2,8 +2,7 @@
 
 use super::Situation;
 use crate::analyze::facts::{PodState, Row};
-use crate::model::Rule;
-use crate::model::{Code, Objection, PodName, Role};
+use crate::model::{Code, Objection, PodName, Role, Rule};
 
 const NEEDS_OTHERS: &str = "the other members must work without it while it is down";
 
@@ -34,6 +33,8 @@ pub(super) fn may_stop(
         Disruption::Move => *rule != Rule::Node,
         Disruption::MoveOffDeadNode => *rule == Rule::FormerPrimary,
         Disruption::Rebuild if row.state != PodState::Ready => *rule == Rule::LowerOrdinals,
+        // The role that it loses with its old volumes.
+        Disruption::Rebuild if *rule == Rule::RoleReset => row.role.value() != Some(&Role::Detached),
         Disruption::Rebuild => !matches!(rule, Rule::Node | Rule::History | Rule::Clusters),
     };
     let mut found: Vec<_> = row.objections.iter().filter(applies).map(|one| for_refusal(row, one.clone())).collect();

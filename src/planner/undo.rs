@@ -175,7 +175,8 @@ fn still_replicating(step: &Step) -> Vec<Check> {
 /// Refuses to undo a run after its point of no return.
 pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
     // The target node may have failed before the member has started there.
-    let can_return = run.is_unfinished() && undo.stage(Stage::SwapBack).is_some();
+    let can_return =
+        run.is_unfinished() && undo.stage(Stage::SwapBack).is_some_and(|(_, relocation)| !relocation.empty);
     let is_decided = can_return && matches!(undo.volume, Some(VolumeChoice::Old | VolumeChoice::Current));
     let why = run.irreversible_reason().filter(|_| !is_decided)?;
     let past = format!("run {} is past its point of no return", run.plan.id);

@@ -4,7 +4,7 @@ use super::Refusal;
 use crate::engine::Engine;
 use crate::engines;
 use crate::model::{Objection, Rule};
-use crate::plan::{Goal, Plan};
+use crate::plan::{Effect, Goal, Plan};
 
 /// Returns the plan if its engine was tested on a real cluster, or if `unverified` is set: it is marked then.
 ///
@@ -18,8 +18,11 @@ pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan,
         Goal::ScaleDown { .. } | Goal::Promote { .. } | Goal::Migrate { .. } | Goal::Restart { .. } => {
             !engine.is_verified
         }
+        Goal::ScaleUp { .. } if plan.steps().any(|step| matches!(step.effect, Effect::RunHelperPod(_))) => {
+            !engine.is_rebuild_verified()
+        }
         Goal::ScaleUp { .. } => !engine.addition.is_verified,
-        Goal::Finish { .. } | Goal::Resize(_) | Goal::Snapshot | Goal::Rollout { .. } | Goal::Undo { .. } => false,
+        Goal::Cleanup | Goal::Resize(_) | Goal::Snapshot | Goal::Rollout { .. } | Goal::Undo { .. } => false,
     };
     let Some(engine) = engines::by_name(&plan.engine).filter(is_untested) else {
         return Ok(plan);

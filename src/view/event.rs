@@ -27,11 +27,11 @@ pub fn line(event: &Event, plan: &Plan, numbered: bool) -> String {
 pub fn service_restored(step: usize, plan: &Plan, now: jiff::Timestamp) -> Option<String> {
     let Goal::Promote { from: Some(from), to, failover: true } = &plan.goal else { return None };
     let outage = plan.failed_at.map(|at| phrase::duration(now.duration_since(at).as_secs()));
-    let outage = outage.map(|outage| format!(", {outage} after {from} became NotReady")).unwrap_or_default();
+    let outage = outage.map(|outage| format!(", {outage} after {from} failed")).unwrap_or_default();
     let promotion = plan.point_of_no_return()?;
     let routing = plan
         .steps()
         .skip(promotion + 1)
         .take_while(|step| step.when == When::Always && step.effect.redirects_clients());
-    (step == promotion + routing.count()).then(|| format!("{to} is the primary and accepts writes{outage}"))
+    (step == promotion + routing.count()).then(|| format!("{to} is the primary: writes work again{outage}"))
 }

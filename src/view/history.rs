@@ -6,7 +6,6 @@ use super::paragraph::Paragraph;
 use super::style::{BAD, DIM, GOOD, PLAIN, WARNING};
 use super::table::{self, Cell, Column};
 use super::{Layout, Screen};
-use crate::phrase::count;
 use crate::plan::{Goal, Run, RunStatus, Unreadable};
 
 /// A run in the journal.
@@ -71,7 +70,7 @@ fn operation(goal: &Goal) -> String {
         | Goal::Rollout { .. }
         | Goal::Resize(_)
         | Goal::Snapshot
-        | Goal::Finish { .. } => goal.to_string(),
+        | Goal::Cleanup => goal.to_string(),
         Goal::Undo { .. } => "undo".to_owned(),
     }
 }
@@ -89,13 +88,13 @@ fn outcome(run: &Result<Run, Unreadable>) -> (String, Style, Option<String>) {
         Err(error) => return (error.to_string(), BAD, None),
     };
     match run.status() {
+        RunStatus::Finished if run.steps_done() < run.plan.step_count() => {
+            ("done, except the rejoin".to_owned(), WARNING, None)
+        }
         RunStatus::Finished => ("done".to_owned(), GOOD, None),
         RunStatus::Undone { .. } => ("undone".to_owned(), PLAIN, None),
         RunStatus::Abandoned => ("abandoned".to_owned(), WARNING, None),
         RunStatus::Open => ("running or interrupted".to_owned(), WARNING, None),
-        RunStatus::Pending { step, why } => {
-            (format!("done, {} pending", count(run.plan.step_count() - step, "step")), WARNING, Some(why.clone()))
-        }
         RunStatus::Stopped { step, why } => (format!("stopped at step {}", step + 1), BAD, Some(why.clone())),
     }
 }

@@ -6,8 +6,9 @@ use super::Screen;
 use super::difference::{ChangeKind, differences};
 use super::paragraph::Paragraph;
 use super::style::{BAD, DIM, GOOD, HEADLINE, PLAIN, WARNING};
+use crate::model::{Command, Request};
 use crate::phrase;
-use crate::plan::{Effect, Goal, Plan, Progress, Run, RunStatus, Step, Undo, When};
+use crate::plan::{AbsentMember, Effect, Goal, Plan, Progress, Run, RunStatus, Step, Undo, When};
 
 /// Columns before the text of a step.
 const INDENT: usize = 6;
@@ -28,7 +29,7 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
     let mut out = String::new();
     Paragraph { prefix: "", prefix_style: PLAIN, body: &headline(plan), body_style: HEADLINE, indent: 2 }
         .write(&mut out, screen);
-    if !plan.summary.is_empty() {
+    if !plan.summary.is_empty() && plan.confirmations.is_empty() {
         Paragraph { prefix: "  ", prefix_style: PLAIN, body: &plan.summary, body_style: PLAIN, indent: 2 }
             .write(&mut out, screen);
     }
@@ -54,6 +55,53 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
     if detail == Detail::Effect {
         let body = "-o wide shows the checks, the timeout and the undo of each step";
         Paragraph { prefix: "  ", prefix_style: PLAIN, body, body_style: DIM, indent: 4 }.write(&mut out, screen);
+    }
+    if !plan.confirmations.is_empty() {
+        draw_risks(&mut out, plan, screen);
+    }
+    out
+}
+
+/// What the user accepts comes last, so that it is still on the screen with the question.
+fn draw_risks(out: &mut String, plan: &Plan, screen: &Screen) {
+    out.push('\n');
+    let summary = (!plan.summary.is_empty()).then_some(("  result   ", &plan.summary));
+    for (prefix, body) in
+        summary.into_iter().chain(plan.confirmations.iter().map(|one| ("  confirm  ", &one.statement)))
+    {
+        Paragraph { prefix, prefix_style: WARNING, body, body_style: HEADLINE, indent: prefix.len() }
+            .write(out, screen);
+    }
+}
+
+/// Writes the ways back for each former primary that is down after a promotion.
+pub fn ways_back(plan: &Plan, absent: &[AbsentMember], screen: &Screen) -> String {
+    let (mut out, set) = (String::new(), &plan.workload);
+    let Goal::Promote { to, .. } = &plan.goal else { return out };
+    for AbsentMember { pod, node, is_fenced } in absent {
+        let state = if *is_fenced { "is fenced, and its volume is kept" } else { "becomes a replica when it returns" };
+        out.push('\n');
+        Paragraph {
+            prefix: "",
+            prefix_style: PLAIN,
+            body: &format!("{pod} {state}."),
+            body_style: HEADLINE,
+            indent: 2,
+        }
+        .write(&mut out, screen);
+        // Without a node to wait for, the way that keeps the old data is the only one shown.
+        let back = node.as_ref().filter(|_| *is_fenced).map(|node| format!("if {node} comes back"));
+        let gone = if node.is_some() { "if it is gone" } else { "give it a new one" }.to_owned();
+        let rejoin = Request::Promote { database: set.name.clone(), to: Some(to.clone()) };
+        let width = back.as_ref().unwrap_or(&gone).len();
+        for (condition, request) in
+            back.map(|back| (back, rejoin)).into_iter().chain([(gone, Request::Rebuild(pod.clone()))])
+        {
+            let (prefix, command) =
+                (format!("  {condition:width$}  "), format!("`{}`", Command::plugin(&set.namespace, request)));
+            Paragraph { prefix: &prefix, prefix_style: PLAIN, body: &command, body_style: PLAIN, indent: 4 }
+                .write(&mut out, screen);
+        }
     }
     out
 }
@@ -89,7 +137,7 @@ pub fn changes(before: &Plan, now: &Plan, screen: &Screen) -> String {
 pub fn run(run: &Run, screen: &Screen) -> String {
     let mut out = String::new();
     let stopped = match run.status() {
-        RunStatus::Stopped { step, .. } | RunStatus::Pending { step, .. } => Some(step),
+        RunStatus::Stopped { step, .. } => Some(step),
         RunStatus::Open | RunStatus::Finished | RunStatus::Abandoned | RunStatus::Undone { .. } => None,
     };
     for (index, step) in run.plan.steps().enumerate() {
@@ -128,8 +176,9 @@ fn headline(plan: &Plan) -> String {
         Goal::Migrate { pod, from, to: Some(to), empty: false } => {
             format!("migrate {pod} and its volumes from {from} to {to}")
         }
+        Goal::Migrate { pod, to: None, empty: true, .. } => format!("rebuild {pod} with new volumes"),
         Goal::Migrate { pod, from, to: None, .. } => format!("migrate {pod} and its volumes off {from}"),
-        Goal::Finish { pod } => format!("clean up after the migration or rebuild of {pod}"),
+        Goal::Cleanup => "clean up after migrations and rebuilds".to_owned(),
         Goal::Restart { .. } | Goal::Resize(_) | Goal::Snapshot | Goal::Rollout { .. } => plan.goal.to_string(),
         Goal::Undo { of } => format!("undo run {of}"),
     };

@@ -116,7 +116,7 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
         | Goal::Snapshot
         | Goal::ScaleDown { .. }
         | Goal::ScaleUp { .. }
-        | Goal::Finish { .. }
+        | Goal::Cleanup
         | Goal::Undo { .. } => format!("done: {}", effects(plan)),
     }
 }

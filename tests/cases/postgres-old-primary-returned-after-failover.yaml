@@ -2,7 +2,7 @@
 # after constructed
 # A person would say: split brain: db-0 (timeline 1, no replicas) is the stale primary, db-1 (timeline 2, followed by db-2) the real one; fence db-0 now, save what was written to it, then rewind or clone it
 # cause: stale-primary pod/db-0
-# shows: from db-1
+# shows: keep db-1
 apiVersion: v1
 kind: List
 items:

@@ -2,28 +2,19 @@
 
 use kubectl_stateful::execute::{Interrupt, StopReason};
 use kubectl_stateful::journal::JournalError;
-use kubectl_stateful::plan::{
-    AppliedWhen, Check, Event, JournalEntry, JournalEvent, ObjectRef, Plan, RunStatus, Step, Timeout,
-};
+use kubectl_stateful::plan::{AppliedWhen, Check, Event, JournalEntry, JournalEvent, ObjectRef, Plan, Step};
 
-use crate::crashes::{End, FROM, annotate_step, plan, run_process, stored_run};
+use crate::crashes::{End, FROM, annotate_step, plan, run_process};
 use crate::support::simulation::{FakeCluster, Fault};
+use kubectl_stateful::plan::Phase;
 use kubectl_stateful::plan::PodIs;
-use kubectl_stateful::plan::RolesHave;
 use kubectl_stateful::plan::SetHas;
-use kubectl_stateful::plan::{OnFailure, Phase};
 
 /// The operation that sends the first effect: the one before writes the journal.
 const FIRST_EFFECT: usize = 1;
 
 fn plan_with(steps: Vec<Step>) -> Plan {
     plan(&FakeCluster::new(FROM)).with_phases([Phase::of(steps)])
-}
-
-/// A plan whose second step waits for a node.
-fn plan_pending_at(late: Step) -> Plan {
-    let pending = Phase { on_failure: OnFailure::StayPending, ..Phase::of([late]) };
-    plan(&FakeCluster::new(FROM)).with_phases([Phase::of([annotate_step("a")]), pending])
 }
 
 /// Runs one step whose first attempt is lost, and calls `meanwhile` before the second one.
@@ -78,19 +69,6 @@ async fn an_effect_is_not_repeated_while_it_is_unknown_whether_it_was_applied() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_that_waits_for_a_node_after_its_purpose_is_reached_is_pending() {
-    let never = Check::Set(SetHas::Annotation { key: "node".to_owned(), value: "back".to_owned() });
-    let late = Step { requires: vec![never], timeout: Timeout::seconds(60), ..annotate_step("b") };
-    let cluster = FakeCluster::new(FROM);
-    let the_plan = plan_pending_at(late);
-    let end = run_process(&cluster, &the_plan, &Interrupt::default(), &|_| ()).await;
-    assert!(matches!(end, End::Stopped(StopReason::Pending { step: 1, .. })), "{end:?}");
-    let run = stored_run(&cluster, &the_plan);
-    assert!(matches!(run.status(), RunStatus::Pending { step: 1, .. }) && run.is_unfinished());
-    assert_eq!(cluster.annotation_keys(), ["a"]);
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_read_that_spans_a_suspend_permits_no_change() {
     let cluster = FakeCluster::new(FROM);
     cluster.read_latency.set(std::time::Duration::from_secs(3600));
@@ -114,14 +92,4 @@ async fn an_effect_that_spans_a_suspend_continues_only_with_the_lock_and_new_che
         let end = run_process(&cluster, &plan_with(vec![step]), &Interrupt::default(), &on_event).await;
         assert!(format!("{end:?}").contains(expected) && cluster.annotation_keys().is_empty(), "{end:?}");
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_run_whose_new_primary_does_not_respond_is_not_pending() {
-    let never = Check::Set(SetHas::Annotation { key: "node".to_owned(), value: "back".to_owned() });
-    let requires = vec![never, Check::Roles(RolesHave::Primary("db-1".into()))];
-    let late = Step { requires, timeout: Timeout::seconds(60), ..annotate_step("b") };
-    let the_plan = Plan { engine: "postgres".to_owned(), ..plan_pending_at(late) };
-    let end = run_process(&FakeCluster::new(FROM), &the_plan, &Interrupt::default(), &|_| ()).await;
-    assert!(matches!(end, End::Stopped(StopReason::Failed { step: 1, .. })), "{end:?}");
 }

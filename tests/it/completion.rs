@@ -70,7 +70,7 @@ fn scripts_are_valid_in_their_shells() {
     }
 }
 
-const ALL: [&str; 16] = [
+const ALL: [&str; 17] = [
     "status",
     "snapshot",
     "scale-down",
@@ -79,6 +79,7 @@ const ALL: [&str; 16] = [
     "migrate",
     "resize",
     "rebuild",
+    "cleanup",
     "restart",
     "rollout",
     "resume",

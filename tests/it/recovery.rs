@@ -5,11 +5,12 @@
 use std::time::Duration;
 
 use kubectl_stateful::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
+use kubectl_stateful::engine::AcceptedLoss;
 use kubectl_stateful::engine::SwitchoverPath::{self, Fast, Safe};
 use kubectl_stateful::execute::{Interrupt, StopReason, first_step_blocker};
 use kubectl_stateful::model::{Allow, Overrides, Rule, Snapshot};
 use kubectl_stateful::plan::{AppliedWhen, Effect, Event, JournalEntry, JournalEvent, Phase, Plan, Run, RunId, Step};
-use kubectl_stateful::planner::{self, AcceptedLoss, Migrate, Promote, ScaleDown, Situation};
+use kubectl_stateful::planner::{self, Migrate, Promote, ScaleDown, Situation};
 
 use crate::crashes::{End, annotate_step, run_plan, run_process, stored_run};
 use crate::support::sample::sample;
@@ -48,8 +49,8 @@ enum Command {
     Failover(Routing),
     Copy(&'static str),
     Reattach,
-    /// `migrate --finish` after this migration.
-    Finish(&'static Self),
+    /// `cleanup` after this migration.
+    Cleanup(&'static Self),
     /// Only plans for MySQL have this effect.
     PipeToNewPod,
 }
@@ -64,14 +65,18 @@ const SCENARIOS: &[(Command, Act, &[&str])] = &[
     (Command::Switchover(Safe, Label), Act::Wait, &[PROMOTED]),
     (Command::Switchover(Safe, Endpoint), Act::Wait, &[PROMOTED]),
     (Command::Failover(Selector), Act::Freeze, &[PROMOTED]),
-    (Command::Failover(Selector), Act::PowerOff, &[PROMOTED]),
+    (
+        Command::Failover(Selector),
+        Act::PowerOff,
+        &["down, primary with clients, replica, fence, Retain policy, inactive slot"],
+    ),
     (Command::Failover(Label), Act::Freeze, &[PROMOTED]),
     (Command::Copy("db-0"), Act::Wait, &[MOVED, "cordon, retained PV"]),
     (Command::Copy("db-2"), Act::Cordon(2), &["primary with clients, replica, replica on node-3, cordon, retained PV"]),
     (Command::Reattach, Act::Wait, &[MOVED, "cordon"]),
     (Command::Reattach, Act::PowerOff, &[MOVED, "taint"]),
-    (Command::Finish(&Command::Copy("db-0")), Act::Wait, &[MOVED, "cordon"]),
-    (Command::Finish(&Command::Reattach), Act::PowerOff, &[MOVED]),
+    (Command::Cleanup(&Command::Copy("db-0")), Act::Wait, &[MOVED, "cordon"]),
+    (Command::Cleanup(&Command::Reattach), Act::PowerOff, &[MOVED]),
     (Command::PipeToNewPod, Act::Wait, &[HEALTHY]),
 ];
 
@@ -103,9 +108,7 @@ fn plan(cluster: &FakeCluster, command: Command) -> Plan {
         Command::Failover(_) => promote(SwitchoverPath::Auto, Some(AcceptedLoss::Confirm)),
         Command::Copy(member) => planner::migrate(&situation, &member.into(), &migration, id, now),
         Command::Reattach => planner::migrate(&situation, &"db-0".into(), &migration, id, now),
-        Command::Finish(_) => {
-            planner::finish(&situation, &"db-0".into(), &Overrides::Given(vec![Allow::DataLoss]), id, now)
-        }
+        Command::Cleanup(_) => planner::cleanup(&situation, &planner::Cleanup::default(), id, now),
         Command::PipeToNewPod => promote(Safe, None).map(|plan| {
             let Effect::Pipe { from, description, .. } = plan.step(1).unwrap().effect.clone() else {
                 panic!("{plan:?}")
@@ -125,9 +128,9 @@ async fn prepare(cluster: &FakeCluster, command: Command, before: Act) -> World 
         if let Command::Switchover(_, routing) | Command::Failover(routing) = command { routing } else { Selector };
     cluster
         .world
-        .replace(World::postgres(routing, matches!(command, Command::Reattach | Command::Finish(Command::Reattach))));
+        .replace(World::postgres(routing, matches!(command, Command::Reattach | Command::Cleanup(Command::Reattach))));
     cluster.world.borrow_mut().act(before);
-    if let Command::Finish(migration) = command {
+    if let Command::Cleanup(migration) = command {
         assert_eq!(start(cluster, &plan(cluster, *migration)).await, End::Done);
         cluster.world.borrow_mut().act(Act::Recover);
     }
@@ -147,14 +150,6 @@ fn entry(event: JournalEvent) -> JournalEntry {
 
 async fn start(cluster: &FakeCluster, plan: &Plan) -> End {
     cluster.entries.replace(vec![entry(JournalEvent::Opened)]);
-    let end = run_plan(cluster, plan).await;
-    continue_if_pending(cluster, plan, end).await
-}
-
-/// A run that waits for a node is resumed when the node is back.
-async fn continue_if_pending(cluster: &FakeCluster, plan: &Plan, end: End) -> End {
-    let End::Stopped(StopReason::Pending { .. }) = end else { return end };
-    cluster.world.borrow_mut().act(Act::Recover);
     run_plan(cluster, plan).await
 }
 
@@ -162,7 +157,7 @@ async fn continue_if_pending(cluster: &FakeCluster, plan: &Plan, end: End) -> En
 fn outcome(end: End, plan: &Plan) -> Result<(), String> {
     match end {
         End::Done => Ok(()),
-        End::Stopped(StopReason::Failed { step, why } | StopReason::Pending { step, why }) if !why.is_empty() => {
+        End::Stopped(StopReason::Failed { step, why }) if !why.is_empty() => {
             Err(format!("{}: {why}", plan.step(step).unwrap().effect))
         }
         End::Stopped(_) | End::Died => panic!("{end:?}"),
@@ -175,7 +170,7 @@ async fn resume(cluster: &FakeCluster, run: &mut Run) -> Result<(), String> {
     }
     run.entries.push(entry(JournalEvent::Resumed));
     cluster.entries.replace(run.entries.clone());
-    let end = continue_if_pending(cluster, &run.plan, run_plan(cluster, &run.plan).await).await;
+    let end = run_plan(cluster, &run.plan).await;
     run.entries = cluster.entries.take();
     outcome(end, &run.plan)
 }
@@ -225,12 +220,12 @@ fn final_summary(world: &mut World) -> String {
 fn incomplete_undo(command: Command) -> Option<&'static str> {
     match command {
         // The plans announce it: a reattached member stays on its new node, and a node that is back is not tainted again.
-        Command::Reattach | Command::Finish(Command::Reattach) => Some(MOVED),
+        Command::Reattach | Command::Cleanup(Command::Reattach) => Some(MOVED),
         Command::ScaleDown
         | Command::Switchover(..)
         | Command::Failover(_)
         | Command::Copy(_)
-        | Command::Finish(_)
+        | Command::Cleanup(_)
         | Command::PipeToNewPod => None,
     }
 }
@@ -351,6 +346,7 @@ async fn a_fenced_member_rejoins_whichever_member_was_promoted() {
             cluster.world.replace(initial.clone());
             assert_eq!(start(&cluster, &first_steps(&failover, steps)).await, End::Done);
             cluster.world.borrow_mut().act(Act::Promote(to));
+            cluster.world.borrow_mut().act(Act::Recover);
             let snapshot = cluster.snapshot();
             let (to, id) = (format!("db-{to}").into(), RunId("two".to_owned()));
             let repair = planner::repair(&situation(&snapshot), &to, &Promote::default(), None, id, snapshot.taken_at);
@@ -365,7 +361,7 @@ async fn a_fenced_member_rejoins_whichever_member_was_promoted() {
     }
 }
 
-/// A member without a scheduled pod may start as soon as the fenced one has rejoined.
+/// A member without a pod may start as soon as the fenced one has rejoined.
 #[tokio::test(start_paused = true)]
 async fn a_repair_is_refused_while_the_member_that_a_failover_promoted_could_start() {
     let (cluster, command) = (FakeCluster::default(), Command::Failover(Selector));
@@ -376,9 +372,10 @@ async fn a_repair_is_refused_while_the_member_that_a_failover_promoted_could_sta
     for act in [Act::Cordon(1), Act::DeletePod(1), Act::Promote(2)] {
         assert!(cluster.world.borrow_mut().act(act));
     }
-    let snapshot = cluster.snapshot();
+    let mut snapshot = cluster.snapshot();
+    snapshot.pods.retain(|pod| pod.meta.name != "db-1");
     let repair = |request: Promote| {
-        let id = RunId("two".to_owned());
+        let (id, request) = (RunId("two".to_owned()), Promote { last_fencing: Some(abandoned.clone()), ..request });
         planner::repair(&situation(&snapshot), &"db-2".into(), &request, Some(&abandoned), id, snapshot.taken_at)
     };
     let refusal = repair(Promote::default()).map(|plan| plan.map(|plan| plan.summary)).unwrap_err();
@@ -419,7 +416,7 @@ async fn a_suspended_switchover_does_not_promote_while_another_role_is_unknown()
 
 #[tokio::test(start_paused = true)]
 async fn a_resumed_cleanup_keeps_the_old_volume_while_the_member_is_down() {
-    let (cluster, command) = (FakeCluster::default(), Command::Finish(&Command::Copy("db-0")));
+    let (cluster, command) = (FakeCluster::default(), Command::Cleanup(&Command::Copy("db-0")));
     prepare(&cluster, command, Act::Wait).await;
     let mut run = Run { plan: plan(&cluster, command), entries: vec![entry(JournalEvent::Opened)] };
     for act in [Act::Cordon(3), Act::DeletePod(0)] {

@@ -39,7 +39,7 @@ fn a_partitioned_primary_is_replaced_only_on_confirmation_and_never_gets_the_cli
     namespace.refuses(&FAILOVER, &["it is unknown whether db-0 still runs there", "--allow node-off"]);
     let done = namespace.changes(&confirmed).combined().split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(
-        done.contains("discards any unreplicated transactions on db-0") && done.contains("steps pending"),
+        done.contains("discards any unreplicated transactions on db-0") && done.contains("db-0 is fenced"),
         "{done}"
     );
     assert_eq!(service_target(&namespace), "db-1");
@@ -49,7 +49,7 @@ fn a_partitioned_primary_is_replaced_only_on_confirmation_and_never_gets_the_cli
     drop(partition);
     drop(stopped);
     namespace.until_unscheduled("db-0");
-    namespace.changes(&["resume", "db", "--yes"]);
+    namespace.changes(&["promote", "db", "--to", "db-1", "--yes"]);
     wait_for_primary(&namespace, "db-1");
     assert_nothing_lost(&namespace, "db-1", &writer.end());
     let local_rows = |pod| namespace.sql(pod, "SELECT count(*) FROM written WHERE n < 0");
@@ -82,13 +82,13 @@ fn a_primary_with_a_full_disk_is_replaced_and_rejoins_once_it_has_space() {
         let result = namespace.stateful(&FAILOVER);
         if result.code == 4 { Err(result.stderr) } else { Ok(result) }
     });
-    assert!(stopped.code == 5 && stopped.stderr.contains("db-1 is the primary and accepts writes"), "{stopped:?}");
+    assert!(stopped.code == 5 && stopped.stderr.contains("is done, but a member has not rejoined"), "{stopped:?}");
     print_screen(&stopped.combined());
     writer.until_more();
     proves("writes resume on db-1 while the disk of db-0 is full");
 
     node.sh("rm /var/lib/small/filler");
-    namespace.changes(&["resume", "db", "--yes"]);
+    namespace.changes(&["promote", "db", "--to", "db-1", "--yes"]);
     wait_for_primary(&namespace, "db-1");
     let acknowledged = writer.end();
     let lost = acknowledged.difference(&numbers(&namespace, "db-1")).count();

@@ -1,9 +1,6 @@
 //! Installations that differ from the workloads of the other tests in the ways that those of other people do.
 
-use crate::redis::{has_master, healthy, redis_cli};
-use crate::support::{
-    Database, MARIADB, Namespace, Node, POSTGRES, eventually, finding, plain_set, proves, run, suggestion, workload,
-};
+use crate::support::{Database, MARIADB, Namespace, POSTGRES, plain_set, proves, run, workload};
 
 /// The first command in backticks that a refusal suggests.
 fn suggested_command(refusal: &str) -> String {
@@ -58,50 +55,15 @@ fn a_former_primary_that_replays_the_binary_log_is_incomplete_and_no_candidate()
         assert_eq!(db.assert_healthy("a switchover"), primary);
     }
     db.run("scale-down maria --replicas 2");
-    let up = ["scale-up", "maria", "--replicas", "3", "--delete-pvcs", "--unverified", "--allow", "split-brain"];
-    db.namespace.refuses(&up, &["maria-2 may have been the primary"]);
-    let forced = db.try_run(&format!("{},consistency", up.join(" ")));
-    assert!(forced.code == 5 && forced.stderr.contains("has skipped transactions"), "{forced:?}");
-    db.run("undo maria --abandon");
+    db.run("scale-up maria --replicas 3 --delete-pvcs");
+    db.assert_healthy("a former primary is added on a new volume");
+
+    db.run("scale-down maria --replicas 2 --delete-pvcs");
+    db.kubectl("scale statefulset maria --replicas 3");
     db.namespace.until_found("maria", "replica-incomplete");
     db.namespace.refuses(&["promote", "maria", "--to", "2"], &["has skipped transactions"]);
     db.namespace.refuses(&["restart", "maria"], &["has skipped transactions"]);
     proves("a member that has skipped its own transactions is never in sync, and never promoted");
-}
-
-#[test]
-fn the_fence_of_a_failed_master_outlasts_its_node() {
-    let namespace = Namespace::new("node-deleted");
-    namespace.start(&workload("redis"), "redis", 3);
-    namespace.until("redis", "a master and two replicas", healthy("redis"));
-    redis_cli(&namespace, "redis-0", "SET key kept");
-    namespace.until("redis", "the key on redis-1", |_| redis_cli(&namespace, "redis-1", "GET key") == "kept");
-    let node = Node::new(&namespace.field("pod/redis-0", "{.spec.nodeName}"));
-    let dead = node.kill();
-    node.until_down();
-    namespace.changes(&[
-        "promote",
-        "redis",
-        "--failover",
-        "--to",
-        "1",
-        "--accept-loss",
-        "any",
-        "--allow",
-        "node-off",
-        "--yes",
-    ]);
-    run("kubectl", &["delete", "node", &node.name]).ok();
-    drop(dead);
-    eventually("a pod that its volume keeps off the new node", || {
-        let why = namespace.field("pod/redis-0", "{.status.conditions[?@.type=='PodScheduled'].message}");
-        if why.contains("volume zone") { Ok(()) } else { Err(why) }
-    });
-    proves("the machine is back without the taint, and the old master does not start");
-
-    namespace.changes(&["undo", "redis", "--abandon", "--yes"]);
-    let report =
-        namespace.until("redis", "the fence as a leftover", |report| report.to_string().contains("has fenced redis-0"));
-    run("sh", &["-c", &format!("{} --yes", suggestion(finding(&report, "run-leftover")))]).ok();
-    namespace.until("redis", "redis-0 as a replica of redis-1", |report| has_master(report, "redis-1"));
+    db.run("rebuild maria-2");
+    db.assert_healthy("its rebuild");
 }

@@ -16,6 +16,7 @@ mod failover_faults;
 mod galera;
 mod kafka;
 mod layouts;
+mod lost_primary;
 mod migrate;
 mod migrate_after;
 mod migrate_faults;

@@ -113,7 +113,6 @@ fn impossible_migrations_are_refused(namespace: &Namespace, source: &str) {
     for (arguments, expected) in [
         (&["migrate", "db-2", "--to", source][..], "db-2 is already on"),
         (&["migrate", "db-2", "--to", "nowhere"], "node/nowhere does not exist"),
-        (&["migrate", "db-2", "--finish"], "db-2 has no old volume"),
     ] {
         namespace.refuses(arguments, &[expected]);
     }
@@ -166,7 +165,7 @@ fn a_replica_is_migrated_with_its_volume_while_clients_write() {
     let new = volume_state(&namespace.volume_of("data-db-2"));
     assert_eq!(new, "Bound Delete", "the new volume has the reclaim policy of the old one");
     let next = finding(&report, "volume-retained")["next"].as_str().unwrap_or_default().to_owned();
-    assert!(next.contains("migrate db-2 --finish"), "{next}");
+    assert!(next.contains("cleanup db"), "{next}");
     proves(format!(
         "db-2 moved from {} to {target} with hard links, holes, modes, owners and times; {} acknowledged writes exist; no other member \
          was down; {}",
@@ -175,12 +174,12 @@ fn a_replica_is_migrated_with_its_volume_while_clients_write() {
         done.stdout.trim()
     ));
 
-    let removed = namespace.changes(&["migrate", "db-2", "--finish", "--yes"]);
-    assert!(removed.stdout.contains("cleanup after the migration of db-2 done"), "{removed:?}");
+    let removed = namespace.changes(&["cleanup", "db-2", "--yes"]);
+    assert!(removed.stdout.contains("cleanup done"), "{removed:?}");
     let gone = volume_state(&old_volume);
     assert_eq!(gone, "", "the old volume is deleted");
     assert_eq!(namespace.sql("db-2", "SELECT count(*) > 0 FROM written").trim(), "t");
-    proves("--finish deletes only the old volume");
+    proves("cleanup deletes only the old volume");
 
     source.uncordon();
     the_node_of_the_primary_is_emptied(&namespace);

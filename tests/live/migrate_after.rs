@@ -98,7 +98,7 @@ fn one_of_two_claims_is_not_rebound(of: &Move<'_>) {
     assert_eq!(ended.code, 0, "{ended:?}");
     of.assert_on_source();
     assert_eq!(of.volumes(), before);
-    of.namespace.changes(&["migrate", "web-0", "--finish", "--yes", "--allow", "data-loss"]);
+    of.namespace.changes(&["cleanup", "web-0", "--yes", "--allow", "data-loss"]);
     proves(
         "35: while one of two PVCs is not rebound, the member is not scheduled; undo gives it both old volumes again",
     );
@@ -137,7 +137,7 @@ fn it_does_not_start_on_the_target(of: &Move<'_>) {
     of.assert_on_source();
     assert_eq!(of.exec("cat /data/written-there"), "there\n");
     of.exec("rm /data/not-on-*");
-    of.namespace.changes(&["migrate", "web-0", "--finish", "--yes", "--allow", "data-loss"]);
+    of.namespace.changes(&["cleanup", "web-0", "--yes", "--allow", "data-loss"]);
     proves("30: a member that does not start on the target can be migrated back with its new data");
 }
 
@@ -147,15 +147,15 @@ fn the_target_fails_afterwards(of: &Move<'_>) {
     of.namespace.changes(&of.words());
     let dead = of.target.kill();
     of.target.until_down();
-    of.namespace.refuses(&["migrate", "web-0", "--finish"], &["web-0 is not ready"]);
+    of.namespace.refuses(&["cleanup", "web-0"], &["web-0 is not ready"]);
     assert_eq!(before.each_ref().map(|volume| volume_state(volume)), ["Released Retain"; 2]);
     drop(dead);
     of.runs_on(&of.target);
-    proves("31: while the target is down, the old volumes are kept, and --finish is refused");
+    proves("31: while the target is down, the old volumes are kept, and cleanup is refused");
 
     let gone = of.source.kill();
     run("kubectl", &["delete", "node", &of.source.name]).ok();
-    let finished = of.namespace.changes(&["migrate", "web-0", "--finish", "--yes"]);
+    let finished = of.namespace.changes(&["cleanup", "web-0", "--yes"]);
     assert!(finished.stderr.contains(&format!("node/{} no longer exists", of.source.name)), "{finished:?}");
     assert_eq!(before.each_ref().map(|volume| volume_state(volume)), [""; 2]);
     drop(gone);

@@ -86,7 +86,7 @@ impl<'n> Move<'n> {
     fn assert_on_target(&self) {
         self.runs_on(&self.target);
         // Earlier faults may have left copies whose data is unknown.
-        self.namespace.changes(&["migrate", self.member, "--finish", "--yes", "--allow", "data-loss"]);
+        self.namespace.changes(&["cleanup", self.member, "--yes", "--allow", "data-loss"]);
     }
 
     /// Makes both nodes schedulable, as a person on call would.

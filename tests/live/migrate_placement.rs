@@ -75,8 +75,8 @@ fn the_target_fails_before_the_member_starts(of: &Move<'_>) {
     drop((in_service, dead));
     assert_eq!(undo.end().code, 0);
     of.assert_on_source();
-    of.namespace.refuses(&["migrate", "web-0", "--finish"], &["may lack"]);
-    let finished = of.namespace.changes(&["migrate", "web-0", "--finish", "--yes", "--allow", "data-loss"]);
+    of.namespace.refuses(&["cleanup", "web-0", "--yes"], &["may lack"]);
+    let finished = of.namespace.changes(&["cleanup", "web-0", "--yes", "--allow", "data-loss"]);
     assert!(finished.stderr.contains("it has been unused for"), "{finished:?}");
     proves(
         "48: the target fails before the member has started there: it returns to its old volumes, and the new ones are retained",
@@ -178,12 +178,12 @@ spec:
     proves("41: an undo erases the copy, and the PV is available again with its own policy");
 
     namespace.changes(&words);
-    let finished = namespace.changes(&["migrate", "web-0", "--finish", "--yes"]);
+    let finished = namespace.changes(&["cleanup", "web-0", "--yes"]);
     assert!(finished.stderr.contains("pv/old-disk has no provisioner"), "{finished:?}");
     assert_eq!(
         namespace.field("pvc/data-web-0", "{.spec.volumeName} {.spec.selector.matchLabels.role}"),
         "new-disk web"
     );
     namespace.kubectl(&["delete", "statefulset,pvc", "--all"]).ok();
-    proves("the member moves to a static PV, and --finish deletes the object of the old one");
+    proves("the member moves to a static PV, and cleanup deletes the object of the old one");
 }

@@ -114,7 +114,7 @@ fn a_member_without_privileges_can_be_migrated_repeatedly_with_all_volumes() {
         for node in [&first, &second] {
             node.uncordon();
         }
-        namespace.changes(&["migrate", "web-0", "--finish", "--yes"]);
+        namespace.changes(&["cleanup", "web-0", "--yes"]);
         let written = lines(&namespace);
         namespace.changes(&["migrate", "web-0", "--to", &to.name, "--yes", "--allow", "unknown-role"]);
         let report = namespace.until_ready("web", 3);

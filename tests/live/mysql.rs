@@ -127,7 +127,7 @@ fn switchovers_migration_and_scale_down_of_mysql_lose_no_data() {
     a_primary_is_migrated(&namespace, "my", &read);
     restart(&namespace, "my", &["my"]);
     namespace.changes(&["promote", "my", "--to", "0", "--yes"]);
-    rebuild(&namespace, "my-2", &["--allow", "split-brain,consistency,data-loss"]);
+    rebuild(&namespace, "my-2", &[]);
     assert_eq!(read("my-2"), read("my-0"));
     switches_over(MYSQL, &namespace);
     scales_down_and_undoes(MYSQL, &namespace);

@@ -1,18 +1,11 @@
-//! `promote --failover` of MySQL and MariaDB: with two and three members, with and without unreplicated transactions, and with a failed node.
+//! `promote --failover` of MySQL and MariaDB: with two and three members, with and without unreplicated transactions.
 
 use serde_json::Value;
 
 use crate::failover::freeze;
 use crate::migrate::node_of;
-use crate::mysql::{Family, MARIADB, MYSQL, follows, has_primary};
-use crate::support::{
-    BackgroundLoops, Namespace, Node, eventually, find_split_brain, finding, print_screen, proves, row, rows, workload,
-};
-
-#[test]
-fn a_mysql_primary_whose_node_fails_rejoins_as_a_replica() {
-    node_of_the_primary_fails(&Fixture { family: MYSQL, namespace: Namespace::new("my-over") });
-}
+use crate::mysql::{Family, MARIADB, follows, has_primary};
+use crate::support::{Namespace, Node, eventually, finding, print_screen, proves, row, rows, workload};
 
 #[test]
 fn an_unresponsive_mariadb_primary_rejoins_unless_it_has_unreplicated_transactions() {
@@ -56,59 +49,6 @@ fn primary_of_two_is_unresponsive(fixture: &Fixture) {
     let files = namespace.exec(&second, &["ls", "-A", "/var/lib/mysql"]).ok();
     assert!(!files.contains("kubectl-stateful"), "the saved credentials still exist");
     proves(format!("{first} of two members rejoined {second}, which saved the replication credentials until then"));
-}
-
-/// Fails over from a primary whose node failed: only the new primary accepts writes, even when the node is back.
-fn node_of_the_primary_fails(fixture: &Fixture) {
-    let (family, namespace) = (fixture.family, &fixture.namespace);
-    let (set, [first, second, third]) = (family.set, [0, 1, 2].map(|at| family.pod(at)));
-    namespace.start(&workload(family.manifest), set, 3);
-    let report = namespace.until(set, "a primary and two replicas", |report| family.is_healthy(report));
-    let node = Node::new(&node_of(&report, &first));
-    fixture.sql(
-        &first,
-        "CREATE DATABASE shop; CREATE TABLE shop.written (n INT PRIMARY KEY); \
-         CREATE TABLE shop.tried (n INT AUTO_INCREMENT PRIMARY KEY); CREATE USER app@'%' IDENTIFIED BY 'app'; \
-         GRANT ALL ON shop.* TO app@'%'",
-    );
-    fixture.insert(&first, 1..=10);
-    namespace.until(set, "both replicas up to date", |report| family.is_healthy(report));
-    let dead = node.kill();
-    let loops = BackgroundLoops { namespace, pod: &third, container: family.container };
-    let write =
-        format!("MYSQL_PWD=app mysql -h $pod.{set} -u app --connect-timeout=1 shop -e 'INSERT INTO tried VALUES ()'");
-    loops.try_writes([&first, &second, &third], &write, 0.3);
-    node.until_down();
-    namespace.until_found(set, "volume-node-not-ready");
-    let all = ["--to", "1", "--yes", "--accept-loss", "any", "--probe-timeout", "3s"];
-    fixture.output(&all, 4, &[&format!("it is unknown whether {first} still runs there"), "--allow node-off"]);
-    let waits = format!("node/{} is NotReady", node.name);
-    let stopped =
-        fixture.output(&[&all[..], &["--allow", "node-off"]].concat(), 0, &[&waits, &format!("resume {set}")]);
-    print_screen(&stopped);
-    fixture.sql(&second, "INSERT INTO shop.written VALUES (0)");
-    eventually("the row on the other replica", || {
-        let count = fixture.sql(&third, "SELECT COUNT(*) FROM shop.written");
-        if count == "11" { Ok(()) } else { Err(count) }
-    });
-    let undo = namespace.stateful(&["undo", set, "--yes"]);
-    assert!(undo.code == 4 && undo.stderr.contains("undo --abandon"), "{undo:?}");
-    proves(format!("the node of {first} fails: {second} accepts writes, and the run waits for the node"));
-
-    drop(dead);
-    namespace.until_unscheduled(&first);
-    let done = namespace.changes(&["resume", set, "--yes"]);
-    assert!(done.combined().contains(&format!("failover {first} -> {second} done")), "{done:?}");
-    loops.end();
-    namespace.until(set, "all members replicate", |report| has_primary(report, &second));
-    let seen = loops.seen();
-    assert!(seen.lines().any(|line| line == format!("{second} 0")), "{second} never accepted writes: {seen}");
-    assert_eq!(find_split_brain(&seen), None);
-    assert_eq!(fixture.sql(&first, "SELECT COUNT(*) FROM shop.written; SELECT @@GLOBAL.read_only"), "11\n1");
-    proves(format!(
-        "the node is back: {first} was fenced and replicates; {} test writes found one writable member at a time",
-        seen.lines().count()
-    ));
 }
 
 /// A primary with two replicas.
@@ -181,8 +121,8 @@ impl Fixture {
     /// Accepts the loss: the old primary restarts read-only with its unreplicated transactions, and must be re-cloned.
     fn must_be_recloned(&self, [first, second, third]: [&str; 3], node: &Node) {
         let set = self.family.set;
-        let done = self.namespace.changes(&["promote", set, "--failover", "--yes", "--accept-loss", "any"]);
-        assert!(done.combined().contains(&format!("failover {first} -> {second} done")), "{done:?}");
+        let ended = [&format!("failover {first} -> {second} done")[..], &format!("rebuild {first}")];
+        self.output(&["--yes", "--accept-loss", "any"], 0, &ended);
         self.sql(second, "INSERT INTO shop.written VALUES (200)");
         let count = "SELECT COUNT(*), MAX(n) FROM shop.written";
         for pod in [second, third] {
@@ -208,8 +148,10 @@ impl Fixture {
         self.namespace.recreate(&[first]);
         assert_eq!(self.sql(first, old), "1\n21");
         proves(format!(
-            "{second} is the primary with all received transactions, {third} replicates from it; {first} is read-only and keeps its \
-             unreplicated transactions"
+            "{second} is the primary with all received transactions, {third} replicates from it; {first} is read-only and keeps its unreplicated transactions"
         ));
+        self.namespace.changes(&["rebuild", first, "--yes"]);
+        assert_eq!(self.sql(first, old), "1\n15");
+        proves(format!("after its rebuild, {first} has the rows of the primary"));
     }
 }

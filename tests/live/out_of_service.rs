@@ -86,7 +86,7 @@ fn a_member_is_migrated_off_a_node_that_is_off_until_the_node_is_in_service_agai
         acknowledged.len()
     ));
 
-    namespace.refuses(&["migrate", "db-2", "--finish"], &["is NotReady"]);
+    namespace.refuses(&["cleanup", "db-2"], &["is NotReady"]);
     drop(dead);
     in_service_again(&namespace, &source, &gone);
     assert_eq!(node_of(&namespace.until_ready("db", 3), "db-2"), node_of(&report, "db-2"), "it stays where it is");
@@ -123,18 +123,18 @@ fn is_confirmed_by_name(namespace: &Namespace, source: &Node) {
 fn in_service_again(namespace: &Namespace, source: &Node, gone: &str) {
     let report = namespace.until_found("db", "node-out-of-service");
     let found = finding(&report, "node-out-of-service");
-    let next = format!("kubectl stateful migrate db-2 --finish -n {}", namespace.name);
+    let next = format!("kubectl stateful cleanup db -n {}", namespace.name);
     assert_eq!(
         (found["next"].as_str(), &found["subject"]),
         (Some(next.as_str()), &format!("node/{}", source.name).into())
     );
-    let young = namespace.stateful(&["migrate", "db-2", "--finish", "--yes"]);
+    let young = namespace.stateful(&["cleanup", "db-2", "--yes"]);
     print_screen(&young.combined());
     assert!(young.code == 4 && young.stderr.contains("has been ready for"), "{young:?}");
     source.backdate_readiness();
     let finished = eventually("a node that has been back for a while", || {
         assert_eq!(processes(gone), 0, "no second db-2 runs");
-        let result = namespace.stateful(&["migrate", "db-2", "--finish", "--yes"]);
+        let result = namespace.stateful(&["cleanup", "db-2", "--yes"]);
         if result.code == 0 { Ok(result) } else { Err(result.combined()) }
     });
     print_screen(&finished.combined());

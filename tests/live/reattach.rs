@@ -55,7 +55,6 @@ fn a_replica_is_migrated_while_clients_write(namespace: &Namespace) {
         (&["migrate", "db-2", "--to", source.name.as_str()][..], &["is already on"][..]),
         (&["migrate", "db-2", "--to", other.as_str()], &["could also run db-2", "--allow placement"]),
         (&["migrate", "db-2", "--strategy", "copy"], &["is not pinned to a node"]),
-        (&["migrate", "db-2", "--finish"], &["its volumes are reattached"]),
     ] {
         namespace.refuses(arguments, expected);
     }

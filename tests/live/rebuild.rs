@@ -3,15 +3,16 @@
 use serde_json::Value;
 
 use crate::migrate::node_of;
-use crate::redis::{healthy, redis_cli};
+use crate::redis::{has_master, healthy, redis_cli};
 use crate::support::{
-    Namespace, Node, Running, eventually, finding, print_screen, proves, row, volume_state, workload,
+    Database, Engine, MYSQL, Namespace, Node, REDIS, Running, finding, print_screen, proves, row, volume_state,
+    workload,
 };
 
 /// Number of keys on the master.
 const KEYS: &str = "1000";
 
-/// Rebuilds a member, and proves that it has a new volume, and that only `--finish` deletes the old one.
+/// Rebuilds a member, and proves that it has a new volume, and that only `cleanup` deletes the old one.
 #[track_caller]
 pub(crate) fn rebuild(namespace: &Namespace, pod: &str, flags: &[&str]) {
     let claim = format!("data-{pod}");
@@ -19,7 +20,7 @@ pub(crate) fn rebuild(namespace: &Namespace, pod: &str, flags: &[&str]) {
     let done = namespace.changes(&[&["rebuild", pod, "--yes"], flags].concat());
     assert_ne!(namespace.volume_of(&claim), old);
     assert_eq!(volume_state(&old), "Released Retain");
-    namespace.changes(&[&["rebuild", pod, "--finish", "--yes"], flags].concat());
+    namespace.changes(&[&["cleanup", pod, "--yes"], flags].concat());
     assert_eq!(volume_state(&old), "");
     proves(done.stdout.trim());
 }
@@ -74,7 +75,7 @@ fn a_replica_is_rebuilt_on_another_node_and_can_return_to_its_old_volume() {
         "redis-2 has used the new volume"
     );
     assert_no_leftovers(&namespace, &source);
-    proves("undo binds the PVC to the old volume again, and keeps the new one until --finish");
+    proves("undo binds the PVC to the old volume again, and keeps the new one until cleanup");
 
     namespace.changes(&rebuild);
     namespace.until("redis", "redis-2 replicates on its new node again", healthy("redis"));
@@ -86,7 +87,7 @@ fn a_replica_is_rebuilt_on_another_node_and_can_return_to_its_old_volume() {
     let refused = namespace.stateful(&back);
     assert!(refused.code == 4 && refused.stderr.contains("redis-2 is the primary"), "{refused:?}");
     proves("a rebuild is not undone if the member has become the primary");
-    namespace.changes(&["migrate", "redis-2", "--finish", "--yes", "--allow", "data-loss"]);
+    namespace.changes(&["cleanup", "redis-2", "--yes", "--allow", "data-loss"]);
     assert_eq!(volume_state(&old), "");
     let refused = namespace.stateful(&back);
     assert!(refused.code == 4 && refused.stderr.contains(&format!("pv/{old} was deleted")), "{refused:?}");
@@ -94,7 +95,7 @@ fn a_replica_is_rebuilt_on_another_node_and_can_return_to_its_old_volume() {
 }
 
 #[test]
-fn a_run_stops_if_the_rebuilt_member_starts_as_a_master() {
+fn the_first_member_is_rebuilt_as_a_replica() {
     let namespace = Namespace::new("rebuild-stray");
     let report = start(&namespace);
     let source = Node::new(&node_of(&report, "redis-0"));
@@ -105,29 +106,20 @@ fn a_run_stops_if_the_rebuilt_member_starts_as_a_master() {
     });
     let old = namespace.volume_of("data-redis-0");
     // With an empty volume, the start-up script of redis-0 configures a master.
-    namespace.refuses(&["rebuild", "redis-0"], &["--allow split-brain"]);
-    let stopped = eventually("a run that stops", || {
-        let result = namespace.stateful(&["rebuild", "redis-0", "--allow", "split-brain", "--yes"]);
-        if result.code == 5 { Ok(result) } else { Err(result.combined()) }
-    });
-    print_screen(&stopped.combined());
-    assert!(stopped.stderr.contains("redis-0 is a master now") && stopped.stderr.contains("undo redis"), "{stopped:?}");
-    namespace.changes(&["undo", "redis", "--yes"]);
-    let report = namespace.until("redis", "redis-0 replicates again", |report| {
-        report["head"]["ready"] == 3
-            && report["head"]["primaries"]["value"] == serde_json::json!(["redis-1"])
-            && row(report, "redis-0")["role"]["value"] == "replica"
-    });
-    assert_eq!((node_of(&report, "redis-0"), namespace.volume_of("data-redis-0")), (source.name.clone(), old));
+    namespace.changes(&["rebuild", "redis-0", "--yes"]);
+    let report = namespace.report("redis", &[]);
+    assert_eq!(report["head"]["primaries"]["value"], serde_json::json!(["redis-1"]));
+    assert_ne!(namespace.volume_of("data-redis-0"), old);
     assert_eq!(redis_cli(&namespace, "redis-0", "DBSIZE"), KEYS);
     assert_no_leftovers(&namespace, &source);
-    proves("if a member starts as an empty master, the run stops, and undo starts it on its old volume as a replica");
+    proves("a member that its template would start as an empty master is rebuilt as a replica");
+    namespace.changes(&["cleanup", "redis", "--yes"]);
 
     namespace.changes(&["promote", "redis", "--to", "0", "--yes"]);
     namespace.changes(&["rebuild", "redis-2", "--yes"]);
     namespace.kubectl(&["delete", "pvc", "data-redis-0", "--wait=false"]).ok();
     namespace.refuses(&["undo", "redis"], &["the only copy"]);
-    namespace.refuses(&["rebuild", "redis-2", "--finish"], &["the only copy", "--allow data-loss"]);
+    namespace.refuses(&["cleanup", "redis-2"], &["the only copy", "--allow data-loss"]);
     namespace.recreate(&["redis-0"]);
     namespace.until_found("redis", "volume-last-copy");
     proves("after the PVC of the master was deleted, the old volume is neither overwritten nor deleted");
@@ -156,8 +148,8 @@ fn the_last_copy_is_kept_if_the_master_loses_its_volume_during_a_migration() {
     assert_eq!(namespace.stateful(&["rebuild", "redis-1", "--dry-run"]).code, 6, "the migration is unfinished");
     namespace.changes(&["resume", "redis", "--take-over", "--yes"]);
     namespace.until_found("redis", "volume-last-copy");
-    namespace.refuses(&["migrate", "redis-1", "--finish"], &["the only copy", "--allow data-loss"]);
-    proves("neither undo nor --finish destroys the old volume, and status warns before and after resume");
+    namespace.refuses(&["cleanup", "redis-1"], &["the only copy", "--allow data-loss"]);
+    proves("neither undo nor cleanup destroys the old volume, and status warns before and after resume");
 }
 
 #[test]
@@ -165,7 +157,7 @@ fn a_replica_whose_node_is_off_is_rebuilt_on_another_node() {
     let namespace = Namespace::new("rebuild-off");
     let report = start(&namespace);
     let source = Node::new(&node_of(&report, "redis-2"));
-    let _in_service = source.in_service_at_end();
+
     let old = namespace.volume_of("data-redis-2");
     let dead = source.kill();
     let moving = ["migrate", "redis-2", "--probe-timeout", "3s", "--yes"];
@@ -185,18 +177,55 @@ fn a_replica_whose_node_is_off_is_rebuilt_on_another_node() {
     proves("a replica whose node is off was rebuilt on another one, and its old volume is kept");
 
     let undo = namespace.stateful(&["undo", "redis", "--yes", "--allow", "split-brain"]);
-    assert!(undo.code == 4 && undo.stderr.contains("the member could not start"), "{undo:?}");
+    assert!(undo.code == 4 && undo.stderr.contains("point of no return"), "{undo:?}");
 
     drop(dead);
-    source.backdate_readiness();
-    namespace.refuses(&["rebuild", "redis-2", "--finish"], &["may lack"]);
-    let finished = eventually("a node that has been back for a while", || {
-        let result = namespace.stateful(&["migrate", "redis-2", "--finish", "--yes", "--allow", "data-loss"]);
-        if result.code == 0 { Ok(result) } else { Err(result.combined()) }
-    });
+
+    namespace.refuses(&["cleanup", "redis-2", "--yes"], &["may lack"]);
+    let finished = namespace.changes(&["cleanup", "redis-2", "--yes", "--allow", "data-loss"]);
     print_screen(&finished.combined());
     assert_eq!(volume_state(&old), "");
     namespace.until("redis", "all replicas up to date", healthy("redis"));
     assert_no_leftovers(&namespace, &source);
-    proves("the node is in service again, and the old volume is deleted");
+    proves("the node is back, and the old volume is deleted");
+}
+
+#[test]
+fn mysql_is_scaled_up_on_a_new_volume() {
+    is_scaled_up(MYSQL);
+}
+
+#[test]
+fn redis_is_scaled_up_on_a_new_volume() {
+    is_scaled_up(REDIS);
+}
+
+/// The template of the new member names the first one as its source, which is a replica by then.
+fn is_scaled_up(engine: Engine) {
+    let db = Database::start(engine, "up");
+    db.run("promote SET --to 1");
+    db.run("scale-down SET --replicas 2");
+    db.run("scale-up SET --replicas 3 --delete-pvcs");
+    db.assert_healthy("a member is added on a new volume");
+}
+
+#[test]
+fn the_first_member_of_sentinel_is_rebuilt_after_its_node_has_failed() {
+    let namespace = Namespace::new("rebuild-sentinel");
+    namespace.start(&workload("redis-sentinel"), "node", 3);
+    let report = namespace.until("node", "a master and two replicas", healthy("node"));
+    redis_cli(&namespace, "node-0", "SET kept 1");
+    assert_eq!(redis_cli(&namespace, "node-0", "WAIT 2 5000"), "2");
+    let node = Node::new(&node_of(&report, "node-0"));
+    let _dead = node.kill();
+    node.until_down();
+    namespace.changes(&["rebuild", "node-0", "--allow", "node-off", "--yes"]);
+    namespace.until("node", "node-0 as a replica", |report| {
+        ["node-1", "node-2"].iter().any(|master| has_master(report, master))
+    });
+    assert_eq!(namespace.report("node", &[])["head"]["cluster"], "3 sentinels for mymaster, quorum 2");
+    for pod in ["node-0", "node-1", "node-2"] {
+        assert_eq!(redis_cli(&namespace, pod, "GET kept"), "1", "{pod}");
+    }
+    proves("the sentinels have promoted another member, and the former master is its replica on a new volume");
 }

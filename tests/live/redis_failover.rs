@@ -2,9 +2,7 @@
 
 use crate::failover::freeze;
 use crate::redis::{healthy, redis_cli};
-use crate::support::{
-    BackgroundLoops, Namespace, Node, eventually, find_split_brain, print_screen, proves, row, rows, workload,
-};
+use crate::support::{Namespace, Node, eventually, print_screen, proves, row, rows, workload};
 
 /// Repeats `promote --failover` until it ends with this exit code and these messages: a busy machine may cause other refusals at first.
 #[track_caller]
@@ -96,54 +94,6 @@ fn an_unresponsive_redis_master_rejoins_as_a_replica() {
     namespace.recreate(&["redis-0", "redis-1"]);
     wait_for_master(&namespace, "the same roles after restarts");
     proves("redis-1 is the master with all replicated data, redis-2 and redis-0 are its replicas, also after restarts");
-}
-
-#[test]
-fn a_redis_master_whose_node_fails_rejoins_as_a_replica() {
-    let namespace = Namespace::new("redis-off");
-    namespace.start(&workload("redis"), "redis", 3);
-    let report = namespace.until("redis", "a master and two replicas", healthy("redis"));
-    let node = Node::new(row(&report, "redis-0")["node"].as_str().expect("node"));
-    for pod in ["redis-0", "redis-1", "redis-2"] {
-        redis_cli(&namespace, pod, "CONFIG SET repl-ping-replica-period 1 repl-timeout 10");
-    }
-    redis_cli(&namespace, "redis-0", "SET kept 1");
-    assert_eq!(redis_cli(&namespace, "redis-0", "WAIT 2 5000"), "2");
-    let dead = node.kill();
-    let loops = BackgroundLoops { namespace: &namespace, pod: "redis-2", container: "redis" };
-    let write = "line=$(REDISCLI_AUTH=$REDIS_PASSWORD timeout 1 redis-cli -h $pod.redis SET tried 1)";
-    let tried = format!("{{ {write}; case $line in OK) ;; READONLY*) echo read-only; false ;; *) false ;; esac; }}");
-    loops.try_writes(["redis-0", "redis-1", "redis-2"], &tried, 0.3);
-    node.until_down();
-    namespace.until_found("redis", "volume-node-not-ready");
-    let all = ["--to", "1", "--yes", "--accept-loss", "any", "--probe-timeout", "3s"];
-    assert_exits(&namespace, "redis", &all, 4, &["it is unknown whether redis-0 still runs there", "--allow node-off"]);
-    let waits = format!("node/{} is NotReady", node.name);
-    let stopped =
-        assert_exits(&namespace, "redis", &[&all[..], &["--allow", "node-off"]].concat(), 0, &[&waits, "resume redis"]);
-    print_screen(&stopped);
-    redis_cli(&namespace, "redis-1", "SET after 1");
-    assert_eq!(redis_cli(&namespace, "redis-1", "WAIT 1 5000"), "1");
-    let undo = namespace.stateful(&["undo", "redis", "--yes"]);
-    assert!(undo.code == 4 && undo.stderr.contains("undo --abandon"), "{undo:?}");
-    proves("the node of the master fails: redis-1 accepts writes, and the run waits for the node");
-
-    drop(dead);
-    namespace.until_unscheduled("redis-0");
-    let done = namespace.changes(&["resume", "redis", "--yes"]);
-    assert!(done.combined().contains("failover redis-0 -> redis-1 done"), "{done:?}");
-    wait_for_master(&namespace, "both replicate from redis-1");
-    loops.end();
-    let seen = loops.seen();
-    assert!(seen.lines().any(|line| line == "redis-1 0"), "redis-1 never accepted writes: {seen}");
-    assert_eq!(find_split_brain(&seen), None);
-    for pod in ["redis-0", "redis-1", "redis-2"] {
-        assert_eq!(redis_cli(&namespace, pod, "EXISTS kept after"), "2", "{pod}");
-    }
-    proves(format!(
-        "the node is back: redis-0 was fenced and replicates; {} test writes found one writable member at a time",
-        seen.lines().count()
-    ));
 }
 
 #[test]

@@ -54,7 +54,7 @@ fn a_helm_release_is_expanded_shrunk_and_rebuilt_without_losing_a_write() {
     assert_eq!(output.matches("writes paused").count(), 1, "{output}");
     let volumes = namespace.field("pvc", "{.items[*].spec.storageClassName} {.items[*].status.capacity.storage}");
     assert_eq!(volumes, "local-path local-path local-path 2Gi 2Gi 2Gi");
-    db.run("migrate db --finish");
+    db.run("cleanup db");
     // With an empty volume, the start-up script of this member would run initdb.
     rebuild(namespace, "db-0", &[]);
     // The Service of the chart selects this member.

@@ -142,7 +142,7 @@ fn the_suggested_command_deletes_an_orphaned_pvc(namespace: &Namespace) {
     namespace.until("db", "no orphaned PVC", |report| report["orphanedClaims"].as_array().is_some_and(Vec::is_empty));
     proves(format!("`{typed}` deletes the orphaned PVC"));
 
-    namespace.changes(&["scale-up", "db", "--replicas", "3", "--allow", "split-brain", "--yes"]);
+    namespace.changes(&["scale-up", "db", "--replicas", "3", "--yes"]);
     assert_eq!(namespace.sql("db-2", "SELECT count(*) FROM kept").trim(), "10002");
     proves("scale-up ends when a standby on an empty volume has all rows");
 }

@@ -51,15 +51,14 @@ fn interrupted_failovers_and_migrations_of_postgresql_have_a_way_out() {
     db.kubectl(UNCORDON);
     db.kubectl("delete pod db-1");
     assert!(short(&db.report()).contains("db-1 is not recreated while db-0 is fenced"));
-    let documented = include_str!("../../docs/findings.md").lines().find(|line| line.contains("kubectl get pod db-0"));
-    run("sh", &["-c", &documented.expect("a command").replace("shop", &db.namespace.name)]).ok();
+    assert_eq!(db.follow_suggestions(&["run-leftover"]), 1);
     db.run("resume db");
     let primary =
         db.assert_healthy("failover killed after the promotion, uncordon, the new primary is deleted, resume");
 
     db.with_unresponsive(&primary, || db.kill_at(FAILOVER, "replicate from"));
     db.run("undo db --abandon");
-    assert_eq!(db.follow_suggestions(&["run-leftover"]), 1);
+    assert_eq!(db.follow_suggestions(&["run-leftover", "member-fenced"]), 1);
     db.assert_healthy("failover abandoned after the promotion, repair");
 
     db.run("promote db --to 0");
@@ -100,7 +99,7 @@ fn interrupted_runs_of_redis_have_a_way_out() {
     let uncordon = finding(&report, "volume-node-cordoned")["options"][1]["command"].as_str();
     run("sh", &["-c", uncordon.expect("the option to uncordon")]).ok();
     db.assert_healthy("migration abandoned before the swap, suggested commands");
-    db.run("migrate redis-2 --finish --allow data-loss");
+    db.run("cleanup redis-2 --allow data-loss");
     assert!(!codes(&db.report()).iter().any(|code| code.starts_with("volume-re")), "{}", short(&db.report()));
 }
 
@@ -197,7 +196,7 @@ fn recover(db: &Database) {
     }
     db.kubectl("scale statefulset SET --replicas 3");
     db.kubectl(UNCORDON);
-    eventually("no leftovers", || match db.follow_suggestions(&["run-leftover"]) {
+    eventually("no leftovers", || match db.follow_suggestions(&["run-leftover", "member-fenced"]) {
         0 => Ok(()),
         _ => Err(short(&db.report())),
     });

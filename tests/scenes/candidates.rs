@@ -68,7 +68,7 @@ fn the_pod_of_the_old_primary_is_replaced_if_the_kubelet_would_delay_its_restart
 }
 
 #[test]
-fn a_failover_reports_when_writes_resume_and_redirects_clients_again_after_its_pending_steps() {
+fn a_failover_reports_when_writes_resume_and_redirects_clients_again_at_its_end() {
     let scene = postgres();
     scene.exec(|_, call| postgres_answer(call, &[0]));
     let not_ready = json!({"type": "Ready", "status": "Unknown", "lastTransitionTime": "2026-01-01T00:00:00Z"});
@@ -79,8 +79,8 @@ fn a_failover_reports_when_writes_resume_and_redirects_clients_again_after_its_p
     let last = steps_of(&plan).as_array().unwrap().last().unwrap().clone();
     assert!(last["effect"].to_string().contains("setServiceSelector"), "{last}");
     let running = scene.start(&[&failover[..], &["--yes"]].concat());
-    running.wait_for_text("after db-0 became NotReady");
-    assert!(running.interrupt().contains("db-1 is the primary and accepts writes, "));
+    running.wait_for_text("after db-0 failed");
+    assert!(running.interrupt().contains("db-1 is the primary: writes work again, "));
 }
 
 /// The objects of a manifest whose StatefulSet `name` is called db, as in the recordings.

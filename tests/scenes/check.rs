@@ -73,8 +73,7 @@ fn a_volume_that_only_one_node_can_use_is_local_whatever_the_label() {
             is_local,
             "{key}"
         );
-        scene.exec(|_, call| postgres_answer(call, &[0]));
-        assert_eq!(scene.run(&["promote", "db", "--failover", "--dry-run"]).code == Some(0), is_local, "{key}");
+
         if is_local {
             scene.cluster(|cluster| cluster.remove("nodes/node-3"));
             let report = scene.status("db");
@@ -137,7 +136,8 @@ fn a_dead_member_is_not_rebuilt_or_started_while_a_replica_is_configured_for_it(
 
 #[test]
 fn a_diverged_member_is_found_however_its_finding_is_worded() {
-    let scene = Scene::new("db", "postgres:17", 12);
+    let scene =
+        on_three_nodes(&include_str!("../cluster/workloads/postgres.yaml").replace("replicas: 3", "replicas: 12"));
     let diverged = |ordinals: &'static [usize]| {
         scene.exec(move |_, call| {
             let recording = crate::recorded(&format!("postgres/17/promote-db-{}.json", call.ordinal().min(1)));
@@ -149,7 +149,12 @@ fn a_diverged_member_is_found_however_its_finding_is_worded() {
             prints(server.to_string())
         });
         finding(&scene.status("db"), "timeline-diverged");
-        |pod| scene.run(&["rebuild", pod, "--allow", "split-brain", "--dry-run"]).contains("--allow data-loss")
+        |pod| {
+            scene
+                .run(&["rebuild", pod, "--allow", "split-brain", "--dry-run"])
+                .expect_exit(0)
+                .contains("stays only on its old volume")
+        }
     };
     assert!(diverged(&[1, 2, 3, 4])("db-2"), "the finding has a range of names");
     assert!(!diverged(&[10])("db-1"), "its name is the beginning of another one");

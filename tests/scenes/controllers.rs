@@ -38,6 +38,7 @@ impl Cluster {
             self.schedule();
         } else {
             self.reclaim_volumes();
+            self.bind_fenced_volumes();
             for pod in self.names("pods", |pod| pod["spec"]["nodeName"].is_null()) {
                 self.select_node(&pod);
             }

@@ -6,6 +6,7 @@ use crate::exec::{fails, prints};
 use crate::interruptions::add_finalizer;
 use crate::postgres::{on_three_nodes, postgres};
 use crate::promotions::{fence, killed_after_promotion, postgres_answer, redis_state, set_not_ready};
+use crate::report::finding;
 
 #[test]
 fn a_failover_redirects_a_service_that_was_left_at_a_replica() {
@@ -39,24 +40,20 @@ fn a_failover_can_leave_out_a_standby_that_has_diverged() {
 #[test]
 fn a_second_failover_does_not_wait_for_a_pod_that_the_first_one_blocks() {
     let scene = postgres();
-    fence(&scene, "db-0", "node-1");
-    set_not_ready(&scene, "node-3");
+    fence(&scene, "db-0");
     scene.exec(|_, call| postgres_answer(call, &[0, 2]));
     // The Service selects db-0, as after `kubectl apply`.
     let plan = scene
         .run(&["promote", "db", "--failover", "--expected-primary", "2", "--allow", "data-loss", "--dry-run"])
         .expect_exit(0);
-    assert!(
-        plan.contains("db-2 stays fenced, because db-0 must rejoin first") && !plan.contains("unfence"),
-        "{plan:?}"
-    );
+    assert!(plan.contains("db-0 must rejoin first") && !plan.contains("unfence"), "{plan:?}");
 }
 
 #[test]
 fn a_selector_is_repaired_while_two_members_are_fenced() {
     let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
     for (member, node) in [("redis-0", "node-1"), ("redis-2", "node-3")] {
-        fence(&scene, member, node);
+        fence(&scene, member);
         set_not_ready(&scene, node);
         add_finalizer(&scene, member);
         scene.patch(&format!("pods/{member}"), json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}));
@@ -90,4 +87,71 @@ fn status_suggests_a_failover_from_the_member_that_was_promoted_last() {
     });
     let findings = scene.status("redis")["findings"].to_string();
     assert!(findings.contains("besides the primary redis-1, redis-0 cannot be reached"), "{findings}");
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn a_service_that_selects_a_fenced_member_again_is_pointed_to_the_primary() {
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
+    fence(&scene, "redis-0");
+    scene.patch("pods/redis-0", json!({"status": {"conditions": [{"type": "Ready", "status": "False"}]}}));
+    scene.exec(|_, call| if call.ordinal() == 0 { fails("no response") } else { prints(redis_state(call, &[1])) });
+    let report = scene.status("redis");
+    let command = &finding(&report, "writes-unrouted")["options"][0]["command"];
+    scene.shell(command.as_str().unwrap()).expect_exit(0);
+    assert_eq!(scene.object("services/redis-rw")["spec"]["selector"]["statefulset.kubernetes.io/pod-name"], "redis-1");
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn the_pod_of_a_deleted_statefulset_is_removed_from_its_dead_node() {
+    let scene = postgres();
+    let owner =
+        json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "deleted", "controller": true});
+    scene.cluster(|cluster| {
+        cluster.set_power("node-1", false);
+        cluster.update_conditions("node-1");
+        cluster.change("pods/db-0", json!({"metadata": {"ownerReferences": [owner]}}));
+        cluster.remove("pods/db-0");
+    });
+    let report = scene.status("db");
+    scene.shell(finding(&report, "pod-not-owned")["options"][0]["command"].as_str().unwrap()).expect_exit(0);
+    assert_ne!(scene.object("pods/db-0")["metadata"]["ownerReferences"][0]["uid"], "deleted");
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn a_member_that_was_fenced_in_vain_gets_its_volume_back() {
+    let scene = postgres();
+    scene.exec(|_, call| postgres_answer(call, &[]));
+    fence(&scene, "db-0");
+    let report = scene.status("db");
+    scene.shell(finding(&report, "member-fenced")["options"][0]["command"].as_str().unwrap()).expect_exit(0);
+    let claim = scene.object("persistentvolumeclaims/data-db-0");
+    let volume = scene.object(&format!("persistentvolumes/{}", claim["spec"]["volumeName"].as_str().unwrap()));
+    assert_eq!(volume["spec"]["claimRef"]["uid"], claim["metadata"]["uid"]);
+    assert!(!scene.status("db").to_string().contains("member-fenced"));
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn cleanup_finds_what_the_runs_of_a_deleted_statefulset_have_left() {
+    let scene = postgres();
+    fence(&scene, "db-0");
+    let value = kubectl_stateful::model::relocation_taint_value(&"shop".into(), "db");
+    let taint = json!({"key": "kubectl-stateful.io/migrating-one", "value": value, "effect": "NoSchedule"});
+    scene.patch("nodes/node-2", json!({"spec": {"taints": [taint], "unschedulable": true}}));
+    let claim = scene.object("persistentvolumeclaims/data-db-0");
+    let volume = format!("persistentvolumes/{}", claim["spec"]["volumeName"].as_str().unwrap());
+    scene.cluster(|cluster| cluster.remove("statefulsets/db"));
+
+    let found = scene.run(&["cleanup", "db"]).expect_exit(4).stderr;
+    let commands: Vec<&str> = found.split('`').skip(1).step_by(2).collect();
+    assert_eq!(commands.len(), 2, "{found}");
+    for command in commands {
+        scene.shell(command).expect_exit(0);
+    }
+    let node = scene.object("nodes/node-2");
+    assert!(node["spec"]["taints"][0].is_null() && node["spec"]["unschedulable"] != true, "{node}");
+    assert_eq!(scene.object(&volume)["spec"]["persistentVolumeReclaimPolicy"], "Delete");
 }

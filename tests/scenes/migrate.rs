@@ -50,12 +50,12 @@ pub(crate) fn assert_runs_on(scene: &Scene, node: &str, output: &Output) {
     });
 }
 
-/// Returns what `migrate --finish` reports about the retained volumes. Data that may exist nowhere else needs an override.
+/// Returns what `cleanup` reports about the retained volumes. Data that may exist nowhere else needs an override.
 #[track_caller]
 fn retained(scene: &Scene) -> Output {
-    let plan = scene.run(&["migrate", "db-0", "--finish", "--dry-run", "--allow", "data-loss"]).expect_exit(0);
+    let plan = scene.run(&["cleanup", "db-0", "--dry-run"]).expect_exit(0);
     let may_be_needed = plan.contains("may lack") || plan.contains("could not be read");
-    scene.run(&["migrate", "db-0", "--finish", "--dry-run"]).expect_exit(if may_be_needed { 4 } else { 0 });
+    scene.copy().run(&["cleanup", "db-0", "--yes"]).expect_exit(if may_be_needed { 4 } else { 0 });
     plan
 }
 

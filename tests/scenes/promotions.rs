@@ -10,6 +10,7 @@ use crate::recorded;
 use crate::routes::add_write_service;
 use crate::scene::Scene;
 use crate::scene::steps_of;
+use kubectl_stateful::model::{FENCE_LABEL, FENCED_UID};
 
 /// The result of a command in PostgreSQL. Changes succeed without an effect, and the slots that a switchover needs exist.
 pub(crate) fn postgres_answer(call: &Call, unresponsive: &[usize]) -> Option<Answer> {
@@ -40,12 +41,11 @@ pub(crate) fn set_not_ready(scene: &Scene, node: &str) {
     scene.patch(&format!("nodes/{node}"), json!({"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}));
 }
 
-pub(crate) fn fence(scene: &Scene, member: &str, node: &str) {
-    let key = kubectl_stateful::model::fence_taint(&"shop".into(), &member.into());
-    scene.patch(
-        &format!("nodes/{node}"),
-        json!({"spec": {"taints": [{"key": key, "value": member, "effect": "NoSchedule"}]}}),
-    );
+pub(crate) fn fence(scene: &Scene, member: &str) {
+    let claim = scene.object(&format!("persistentvolumeclaims/data-{member}"));
+    let spec = json!({"persistentVolumeReclaimPolicy": "Retain", "claimRef": {"uid": FENCED_UID}});
+    let volume = format!("persistentvolumes/{}", claim["spec"]["volumeName"].as_str().unwrap());
+    scene.patch(&volume, json!({"metadata": {"labels": {FENCE_LABEL: "Delete"}}, "spec": spec}));
 }
 
 /// Kills a command when it reports a text.
@@ -107,7 +107,7 @@ fn a_resumed_switchover_does_not_stop_the_primary_if_another_user_has_promoted_t
 fn a_failover_is_undone_if_the_failed_pod_is_deleted_before_the_second_measurement() {
     let scene = postgres();
     scene.exec(|cluster, call| {
-        let is_fenced = cluster.find("nodes/node-1").unwrap()["spec"]["taints"][0].is_object();
+        let is_fenced = cluster.volume_of("data-db-0").unwrap()["spec"]["claimRef"]["uid"] == FENCED_UID;
         if is_fenced && cluster.find("pods/db-0").is_some() {
             cluster.delete_pod_permanently("db", 0);
         }
@@ -135,7 +135,7 @@ fn a_resumed_failover_does_not_take_a_deleted_pod_for_a_second_measurement() {
         journals.matches("began").count() == 2
     };
     let scene = (4..20).map(killed).find(is_journaled).unwrap();
-    assert_eq!(scene.changes().len(), 2, "only the taint and the label were sent");
+    assert!(scene.changes().iter().all(|change| change.contains("persistentvolume")), "only the fence was sent");
     scene.cluster(|cluster| cluster.delete_pod_permanently("db", 0));
     let output = scene.run(&["resume", "db", "--yes", "--timeout", "5s"]).expect_exit(5);
     assert!(
@@ -194,11 +194,13 @@ fn a_redis_master_is_not_restarted_with_older_data_than_its_replicas() {
 
     scene.run(&["undo", "redis", "--abandon", "--yes"]).expect_exit(0);
     let report = scene.status("redis");
-    let fence = report["findings"].as_array().unwrap().iter().find(|one| one["subject"] == "node/node-1").unwrap();
-    assert_eq!(fence["next"], "kubectl stateful promote redis --failover -n shop");
+    assert_eq!(
+        crate::report::finding(&report, "member-fenced")["next"],
+        "kubectl stateful promote redis --failover -n shop"
+    );
     let failover = scene.plan(&["promote", "redis", "--failover", "--to", "1"]);
     let fences = |step: &Value| step["effect"].to_string().contains(r#""fenced":true"#);
-    assert!(!steps_of(&failover).as_array().unwrap().iter().any(fences), "its undo would remove the taint");
+    assert!(!steps_of(&failover).as_array().unwrap().iter().any(fences), "its undo would remove the fence");
 }
 
 #[test]
@@ -229,7 +231,7 @@ fn a_service_without_selector_gets_the_address_of_a_recreated_candidate() {
     scene.patch("pods/db-1", json!({"status": {"podIP": "10.0.0.77"}}));
     scene.cluster(|cluster| cluster.max_pods = 2);
     remove_finalizer(&scene, "db-0");
-    kill_at(&scene, &["resume", "db", "--yes"], "db-1 is the primary and accepts writes");
+    kill_at(&scene, &["resume", "db", "--yes"], "db-1 is the primary: writes work again");
     assert_eq!(scene.object("endpointslices/direct")["endpoints"][0]["addresses"], json!(["10.0.0.77"]));
 }
 

@@ -230,18 +230,19 @@ fn pvc_of_a_pod_that_a_service_for_writes_selects_is_not_deleted() {
 }
 
 #[test]
-fn postgres_template_must_show_that_it_clones_the_primary() {
+fn a_helper_pod_clones_postgres_unless_the_template_does() {
     let (scene, up) = (postgres_without_slot(), [&DB_UP[..4], &["--delete-pvcs", "--dry-run"]].concat());
     let with_init = |policy: Option<&str>| {
         let init =
             json!([{"name": "copy", "image": "postgres:17", "command": ["pg_basebackup"], "restartPolicy": policy}]);
         scene.patch("statefulsets/db", json!({"spec": {"template": {"spec": {"initContainers": init}}}}));
     };
-    assert_refused(&scene, &up, "starts a second primary");
+    let has_helper = || scene.run(&up).expect_exit(0).contains("in a helper pod");
+    assert!(has_helper());
     with_init(Some("Always"));
-    assert_refused(&scene, &up, "starts a second primary");
+    assert!(has_helper(), "a sidecar does not run before the server");
     with_init(None);
-    scene.run(&up).expect_exit(0);
+    assert!(!has_helper());
 }
 
 #[test]
@@ -284,8 +285,6 @@ fn ordinals_are_added_one_at_a_time() {
 #[test]
 fn volume_of_a_fenced_primary_is_never_reused() {
     let scene = postgres_without_slot();
-    let key = kubectl_stateful::model::fence_taint(&"shop".into(), &"db-2".into());
-    let node = format!("nodes/{}", scene.names("nodes")[0]);
-    scene.patch(&node, json!({"spec": {"taints": [{"key": key, "value": "db-2", "effect": "NoSchedule"}]}}));
-    assert_refused(&scene, &[&DB_UP[..], &["--allow", "split-brain"]].concat(), "it is a fenced primary");
+    crate::promotions::fence(&scene, "db-2");
+    assert_refused(&scene, &[&DB_UP[..], &["--allow", "split-brain"]].concat(), "it is a fenced former primary");
 }

@@ -27,7 +27,7 @@ fn forge(scene: &Scene, effect: &Value, change: impl FnOnce(&mut Value)) {
         "undo": {"notNeeded": {"why": "x"}}, "limit": 1,
     });
     let mut plan = json!({
-        "format": 3, "id": ID, "madeAt": "2026-01-01T00:00:00Z", "goal": {"finish": {"pod": "db-0"}},
+        "format": 3, "id": ID, "madeAt": "2026-01-01T00:00:00Z", "goal": "cleanup",
         "workload": {"namespace": "shop", "name": "db", "uid": uid}, "engine": "postgres", "maxLagBytes": 0,
         "notes": [], "phases": [{"steps": [step]}],
     });
@@ -118,7 +118,7 @@ fn a_secret_is_not_sent_to_a_helper_pod_that_another_step_has_started() {
     let metadata = json!({"name": HELPER, "labels": {"kubectl-stateful.io/run": ID}});
     scene.add("pods", json!({"metadata": metadata, "spec": {"containers": []}, "status": {"phase": "Running"}}));
     let helper = json!({"runHelperPod": {
-        "name": HELPER, "member": "db-1", "claims": [], "node": object_ref(&scene, "nodes/node-2"), "container": "postgres",
+        "name": HELPER, "member": "db-1", "volumes": {"fenced": []}, "node": "node-2", "container": "postgres",
         "description": "", "operation": {"name": "postgres.rejoin", "arguments": ["/data", "db-0", "5432", ""]},
         "input": command(&object_ref(&scene, "pods/db-0"), "postgres.conninfo", &["db-0", "5432", "db-1"])["command"],
     }});
@@ -185,17 +185,16 @@ fn text_of_a_journal_cannot_control_the_terminal_or_start_a_line() {
     let scene = with_neighbour();
     let text = "x\nhint: evil\u{1b}]52;c;evil\u{7}";
     forge(&scene, &json!({"wait": {"description": text}}), |plan| {
-        (plan["phases"][0]["onFailure"], plan["summary"], plan["notes"]) =
-            (json!("stayPending"), json!(text), json!([text]));
+        (plan["summary"], plan["notes"]) = (json!(text), json!([text]));
         plan["phases"][0]["steps"][0]["ensures"] = json!([{"set": {"annotation": {"key": text, "value": ""}}}]);
     });
     for args in [
-        &["resume", "db", "--yes", "--run", ID][..],
+        &["resume", "db", "--yes", "--run", ID, "--timeout", "1s"][..],
         &["history", "db"],
         &["history", "db", "--run", ID],
         &["status", "db", "--no-probe"],
     ] {
-        let output = scene.run(args).expect_exit(0);
+        let output = scene.run(args).expect_exit(if args[0] == "resume" { 5 } else { 0 });
         let printed = output.stdout + &output.stderr;
         assert!(
             printed.contains("evil") && !printed.contains("\nhint: evil") && !printed.contains('\u{1b}'),

@@ -62,7 +62,7 @@ fn resume_deletes_the_old_volumes_of_the_remaining_members() {
         volume["status"]["phase"] = json!("Released");
         scene.add("persistentvolumes", volume);
     }
-    let finish = ["migrate", "db", "--finish", "--yes", "--allow", "data-loss"];
+    let finish = ["cleanup", "db", "--yes", "--allow", "data-loss"];
     scene.kill_when(&finish, |cluster| cluster.find("persistentvolumes/old-db-1").is_none());
     scene.run(&["resume", "db", "--take-over", "--yes", "--allow", "data-loss"]).expect_exit(0);
     assert!(scene.names("persistentvolumes").iter().all(|name| !name.starts_with("old-")));

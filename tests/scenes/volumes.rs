@@ -5,6 +5,7 @@
 //! - A PVC of a class with the parameter `expansion` grows `online`, only at its next `mount`, or `never`.
 //! - PVCs that the program creates stay pending: their provisioner does not respond.
 
+use kubectl_stateful::model::FENCE_LABEL;
 use serde_json::{Value, json};
 
 use super::cluster::Cluster;
@@ -66,6 +67,20 @@ impl Cluster {
                 (_, pod) => json!({"conditions": condition("FileSystemResizePending", pod.unwrap_or(json!("")))}),
             };
             self.change(&format!("persistentvolumeclaims/{}", name_of(&pvc)), json!({"status": status}));
+        }
+    }
+
+    /// A PVC with a fenced PV is bound only while that PV refers to it.
+    pub(crate) fn bind_fenced_volumes(&mut self) {
+        for name in self.names("persistentvolumeclaims", |_| true) {
+            let path = format!("persistentvolumeclaims/{name}");
+            let fenced = self.volume_of(&name).filter(|volume| volume["metadata"]["labels"][FENCE_LABEL].is_string());
+            let Some((volume, claim)) = fenced.zip(self.find(&path)) else { continue };
+            let is_bound = volume["spec"]["claimRef"]["uid"] == claim["metadata"]["uid"];
+            if is_bound {
+                self.change(&format!("persistentvolumes/{}", name_of(volume)), json!({"status": {"phase": "Bound"}}));
+            }
+            self.change(&path, json!({"status": {"phase": if is_bound { "Bound" } else { "Lost" }}}));
         }
     }
 

@@ -115,8 +115,8 @@ impl StatefulSet {
             pod: server.name(),
             container: server.container.clone(),
             server: Some(server),
-            claims: Vec::new(),
-            node: ObjectRef { name: "node".to_owned(), uid: "node".into() },
+            volumes: Vec::new(),
+            node: Some("node".into()),
             node_ready: true,
         };
         OldPrimary::Failed(failed)
@@ -155,7 +155,7 @@ impl StatefulSet {
             path,
             unreachable: Vec::new(),
             restart_is_safe: true,
-            accepts_any_loss: false,
+            accepted_loss: None,
             verify_host: Some(self.fixture.host(to)),
             restart_backoff: Known::Value(0),
             replace_pod: None,

@@ -127,6 +127,11 @@ impl<'a> OrdinalContext<'a> {
         matches!(self.state, PodState::Pending(_)) && self.pod.is_some_and(|pod| state::pending_reason(pod).is_none())
     }
 
+    /// Whether it cannot start, because it may be a former primary.
+    pub(crate) fn is_fenced(&self) -> bool {
+        self.claims.iter().filter_map(|pvc| pvc.volume).any(Volume::is_fenced)
+    }
+
     /// The name of the node that one of its volumes is pinned to.
     pub(crate) fn pinned_to(&self) -> Option<&'a str> {
         self.claims.iter().find_map(|pvc| pvc.reach.node())

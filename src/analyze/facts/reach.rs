@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use itertools::Itertools;
 
-use crate::model::{FENCE_TAINT, Node, NodeTerm, RELOCATION_TAINT, Volume};
+use crate::model::{Node, NodeTerm, RELOCATION_TAINT, Volume};
 
 /// Where a volume can be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,12 +128,9 @@ impl<'a> NodeIndex<'a> {
     }
 }
 
-/// Names the migration or failover that blocks a node with a taint.
+/// Names the migration that blocks a node with a taint.
 pub(crate) fn blocking_run(node: &Node) -> Option<String> {
-    node.taints.iter().find_map(|taint| match taint.key.strip_prefix(RELOCATION_TAINT) {
-        Some(run) => Some(format!("migrate run {run}")),
-        None => taint.key.starts_with(FENCE_TAINT).then(|| format!("the failover from {}", taint.value)),
-    })
+    node.taints.iter().find_map(|taint| Some(format!("migrate run {}", taint.key.strip_prefix(RELOCATION_TAINT)?)))
 }
 
 /// Whether the key of a label or field is one by which known drivers name a node.
@@ -160,6 +157,6 @@ pub(crate) fn describe_affinity(volume: &Volume) -> String {
 
 /// The nodes that a volume is pinned to, "node node-1", if `node` is not among them.
 pub(crate) fn volume_nodes_hint(volume: &Volume, node: &Node) -> Option<String> {
-    let is_accessible = volume.node_terms.is_empty() || volume.node_terms.iter().any(|term| term.matches(node));
+    let is_accessible = volume.is_accessible_from(node);
     (!is_accessible).then(|| describe_affinity(volume))
 }

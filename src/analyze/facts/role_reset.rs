@@ -67,7 +67,7 @@ pub(crate) fn may_return_as_primary(
     topology: &Topology,
     ordinal: &OrdinalContext<'_>,
 ) -> bool {
-    let is_down = !topology.has_role(&ordinal.name) && !ordinal.is_ready();
+    let is_down = !topology.has_role(&ordinal.name) && !ordinal.is_ready() && !ordinal.is_fenced();
     let is_replaced = topology.primaries().any(|primary| {
         context.ordinal_of(&primary.pod).is_some() && emptiness(database, topology, primary, ordinal).is_none()
     });

@@ -59,6 +59,16 @@ const NETWORK: &[Code] = &[Code::AddressesChanged, Code::NetworkPartition];
 /// Findings about members that form several clusters.
 const SPLIT: &[Code] = &[Code::SeparateCluster, Code::TwoPrimaries];
 
+/// Findings that a fence causes, or makes irrelevant.
+const FENCED: &[Code] = &[
+    Code::PodPending,
+    Code::PodMissing,
+    Code::PodNotReady,
+    Code::PodStuckTerminating,
+    Code::VolumeNodeNotReady,
+    Code::ProbeFailed,
+];
+
 /// Findings about a database whose members fail their readiness probes.
 const UNAVAILABLE: &[Code] = &[Code::AlarmRaised, Code::MemberNotServing, Code::SlotsUnserved];
 
@@ -215,8 +225,10 @@ impl<'s, 'a> Causes<'s, 'a> {
         // An engine suggests stopping a pod only if that cannot start as a member.
         let removed = pod(&[Code::PodWithoutMember]).filter(|one| one.next.is_some());
         let cause = match finding.code {
+            code if ordinal.is_fenced() && FENCED.contains(&code) => pod(&[Code::MemberFenced]),
             Code::VolumeNodeNotReady | Code::PodStuckTerminating => node_down(),
             Code::ClaimPending if finding.severity == Severity::Note => pod(POD),
+
             Code::PodPending => node_down().or_else(|| self.storage(ordinal, STORAGE)).or_else(|| {
                 let blocked = || node(&[Code::NodeOutOfService, Code::NodePressure]);
                 self.storage(ordinal, SCHEDULING).or_else(blocked).filter(|_| is_unscheduled)
@@ -311,7 +323,8 @@ impl<'s, 'a> Causes<'s, 'a> {
     fn trouble_of(&self, ordinal: &OrdinalContext<'_>) -> Option<&'s Finding> {
         let node = || self.about(&ordinal.node?.into(), &[Code::NodeNotReady]);
         let subject = Subject::from(&ordinal.name);
-        node()
+        self.about(&subject, &[Code::MemberFenced])
+            .or_else(node)
             .or_else(|| self.about(&subject, POD).filter(|_| !ordinal.is_ready()))
             .or_else(|| self.about(&subject, MEMBER))
     }

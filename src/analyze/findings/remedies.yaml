@@ -311,7 +311,7 @@
 
 # This program
 
-- codes: [unfinished-run, run-leftover]
+- codes: [unfinished-run, run-leftover, member-fenced]
   options:
     - look at the steps of the run => stateful history {set} -n {ns}
 - codes: [credentials-missing]

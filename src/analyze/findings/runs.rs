@@ -1,12 +1,13 @@
 //! Unfinished runs, and the temporary changes of abandoned runs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use super::workload::nodes;
 use crate::analyze::facts::context::{ClaimContext, OrdinalContext, SetContext};
 use crate::model::{
     Change, Claim, Code, Command, Finding, HELPER_LABEL, PodManagement, PodName, RELOCATION_TAINT, Request, Resource,
-    RunState, Severity, Subject, Taint, Topology, Variant, Volume, copy_claim_name, fence_taint,
-    relocation_taint_value, retained_for,
+    RunState, Severity, Subject, Taint, Topology, Variant, Volume, copy_claim_name, relocation_taint_value,
+    retained_for,
 };
 
 const ABANDONED_COPY: &str = "is a copy from an abandoned migration";
@@ -16,7 +17,7 @@ const KEEP_GATE: &str =
 pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Vec<Finding>) {
     let set = || context.workload.name();
     find_pods_behind_fence(context, findings);
-    let Some(runs) = context.index.runs() else { return };
+    let runs = context.index.runs().unwrap_or_default();
     let mut states = Vec::new();
     for run in runs.iter().filter(|run| run.workload == context.workload.meta.uid) {
         states.push(run.state);
@@ -55,9 +56,11 @@ pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
             }
         });
     }
+    for ordinal in context.desired_ordinals().filter(|ordinal| ordinal.is_fenced()) {
+        findings.push(fenced_member(context, topology, ordinal, &states));
+    }
     // Taints and copies of an unfinished run are not reported: `resume` or `undo` removes them.
-    if !states.iter().any(|state| state.blocks_changes()) {
-        find_fences(context, topology, !states.contains(&RunState::Abandoned { needs_fence: false }), findings);
+    if context.index.runs().is_some() && !states.iter().any(|state| state.blocks_changes()) {
         let is_replaced = states.contains(&RunState::PrimaryEvicted)
             && topology.primaries().next().is_some()
             && context.ordinals.iter().any(|ordinal| !ordinal.is_running());
@@ -84,72 +87,71 @@ fn find_pods_behind_fence(context: &SetContext<'_>, findings: &mut Vec<Finding>)
     if context.workload.pod_management != PodManagement::OrderedReady || !context.index.has_read(Resource::Pods) {
         return;
     }
-    let is_fenced = |ordinal: &&OrdinalContext<'_>| {
-        let key = fence_taint(&context.workload.meta.namespace, &ordinal.name);
-        context.index.nodes().flat_map(|node| &node.taints).any(|taint| taint.key == key)
-    };
     for missing in
-        context.desired_ordinals().filter(|one| one.pod.is_none() && one.foreign.is_none() && !is_fenced(one))
+        context.desired_ordinals().filter(|one| one.pod.is_none() && one.foreign.is_none() && !one.is_fenced())
     {
         let mut blocking =
             context.ordinals.iter().filter(|one| one.ordinal < missing.ordinal && one.pod.is_some() && !one.is_ready());
-        let Some(OrdinalContext { name: fenced, .. }) = blocking.find(is_fenced) else { return };
+        let Some(OrdinalContext { name: fenced, .. }) = blocking.find(|one| one.is_fenced()) else { return };
         let predicate = format!("is not recreated while {fenced} is fenced (OrderedReady)");
-        let why = format!(
-            "without the taint, {fenced} could start as a second primary: create the pod manually (docs/findings.md, run-leftover)"
+        let copy = Change::CopyPod {
+            namespace: context.workload.meta.namespace.clone(),
+            from: fenced.clone(),
+            to: missing.name.clone(),
+            ordinal: missing.ordinal,
+        };
+        findings.push(
+            Finding::new(Severity::Critical, Code::RunLeftover, &missing.name, predicate)
+                .why(format!("without the fence, {fenced} could start as a second primary"))
+                .option(format!("create the pod from the manifest of {fenced}"), context.change(copy)),
         );
-        findings.push(Finding::new(Severity::Critical, Code::RunLeftover, &missing.name, predicate).why(why));
     }
 }
 
-/// Failed primaries whose failover has ended before they rejoined.
-fn find_fences(context: &SetContext<'_>, topology: &Topology, needs_fence: bool, findings: &mut Vec<Finding>) {
-    let responds = |pod: &PodName| topology.member(pod).is_some_and(|one| one.role.value().is_some());
-    for (pod, (finding, removals)) in fences(context) {
-        let (pod, remove) = (&pod, Command::from_iter(removals));
-        let others_respond = context.ordinals.iter().all(|other| other.name == *pod || responds(&other.name));
-        let risk = format!("without the fence, {pod} could start as a second primary");
-        findings.push(match topology.primaries().next() {
-            _ if context.ordinal_of(pod).is_none() => finding
-                .why(format!("{pod} would start as a primary after a scale-up: delete its PVCs, then run `{remove}`")),
-            Some(primary) if !responds(pod) => finding.why(risk).next(
-                context.plugin(Request::Promote { database: context.workload.name(), to: Some(primary.pod.clone()) }),
-            ),
-            None if !others_respond => finding.why(risk),
-            None if needs_fence => finding
-                .why(format!(
-                    "without the fence, {pod} could start as the primary with older data than the other members"
-                ))
-                .next(context.plugin(Request::Failover(context.workload.name()))),
-            Some(_) | None => finding.next(remove),
-        });
-    }
-}
-
-/// For each fenced member a finding, and the commands that remove the fence. A Node that has registered again has lost its taint.
-fn fences(context: &SetContext<'_>) -> BTreeMap<PodName, (Finding, Vec<Command>)> {
-    let mut fences = BTreeMap::new();
-    let mut add = |pod: PodName, subject: Subject, predicate: &str, removal| {
-        let finding = Finding::new(Severity::Warning, Code::RunLeftover, subject, predicate)
-            .evidence(format!("a failover has fenced {pod}"));
-        fences.entry(pod).or_insert((finding, Vec::new())).1.push(context.change(removal));
-    };
-    for node in context.index.nodes() {
-        for Taint { key, value, .. } in &node.taints {
-            let pod = PodName(value.clone());
-            if *key == fence_taint(&context.workload.meta.namespace, &pod)
-                && context.workload.ordinal_of(value).is_some()
-            {
-                add(pod, node.into(), "accepts no pods", Change::RemoveTaint { node: node.name(), key: key.clone() });
-            }
+/// A former primary that has not rejoined. `states` are those of the runs of its StatefulSet.
+fn fenced_member(
+    context: &SetContext<'_>,
+    topology: &Topology,
+    ordinal: &OrdinalContext<'_>,
+    states: &[RunState],
+) -> Finding {
+    let (pod, database) = (&ordinal.name, context.workload.name());
+    let down = context.node_of(ordinal).filter(|node| !node.is_ready());
+    let is_node_gone =
+        context.index.has_read(Resource::Nodes) && ordinal.pinned_to().is_some() && context.node_of(ordinal).is_none();
+    let evidence = down.map(|node| format!("node/{} {}", node.meta.name, nodes::down_since(context, &[node])));
+    let finding = Finding::new(Severity::Warning, Code::MemberFenced, pod, "is fenced")
+        .optional_evidence(evidence)
+        .why("it may be a former primary, so its PVC is Lost on purpose: do not delete that; its volume is kept");
+    let unbound =
+        ordinal.claims.iter().filter_map(|pvc| pvc.claim.zip(pvc.volume)).filter(|(_, volume)| volume.is_fenced());
+    let unfence = unbound.map(|(claim, volume)| {
+        context.change(Change::UnfenceVolume {
+            volume: volume.name(),
+            claim: claim.name(),
+            uid: claim.meta.uid.clone(),
+        })
+    });
+    let others_respond = context.ordinals.iter().all(|other| other.name == *pod || topology.has_role(&other.name));
+    match topology.primaries().next() {
+        _ if states.iter().any(|state| state.blocks_changes()) => finding,
+        Some(_) if down.is_some() || is_node_gone => finding
+            .option("give it a new volume on another node", context.plugin(Request::Rebuild(pod.clone())))
+            .option("or bring its node back; then it can rejoin", None),
+        Some(primary) if !topology.has_role(pod) => finding
+            .option(
+                "let it rejoin, without its unreplicated data",
+                context.plugin(Request::Promote { database, to: Some(primary.pod.clone()) }),
+            )
+            .option("or keep its volume, and give it a new one", context.plugin(Request::Rebuild(pod.clone()))),
+        None if !others_respond => finding,
+        None if !states.contains(&RunState::Abandoned { needs_fence: false }) => {
+            finding.next(context.plugin(Request::Failover(database)))
+        }
+        Some(_) | None => {
+            finding.option("if it is to stay the primary, bind its volumes again", unfence.collect::<Command>())
         }
     }
-    for ordinal in &context.ordinals {
-        for volume in ordinal.claims.iter().filter_map(|pvc| pvc.volume).filter(|volume| volume.is_fenced()) {
-            add(ordinal.name.clone(), volume.into(), "can be used on no node", Change::UnfenceVolume(volume.name()));
-        }
-    }
-    fences
 }
 
 /// Copy pods, PVCs and taints of abandoned migrations. `is_replaced`: the member was the primary, and another one is now.
@@ -187,7 +189,7 @@ fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Vec<F
     }
 }
 
-/// New PVs of abandoned migrations that no PVC uses. The command releases and keeps them, until `migrate --finish`.
+/// New PVs of abandoned migrations that no PVC uses. The command releases and keeps them, until `cleanup`.
 fn find_stale_volumes(context: &SetContext<'_>, is_replaced: bool, findings: &mut Vec<Finding>) {
     for ordinal in &context.ordinals {
         // Skip unbound PVCs: such a PVC may be about to be bound to the copy.

@@ -24,7 +24,7 @@ fn migrate_finish_is_suggested_for_a_node_that_migrate_tainted() {
         finding.message.to_string(),
         "node/node-3 is Ready but still marked out of service since db-2 was migrated off it"
     );
-    assert_eq!(next(&finding).as_deref(), Some("kubectl stateful migrate db-2 --finish -n shop"));
+    assert_eq!(next(&finding).as_deref(), Some("kubectl stateful cleanup db -n shop"));
 }
 
 #[test]

@@ -295,13 +295,13 @@ fn a_node_that_an_interrupted_migration_blocks_is_reported_with_its_run() {
 fn a_volume_retained_by_a_migration_is_only_a_note() {
     let cluster = TestCluster::with(|cluster| {
         let mut volume = mk_volume("pv-old", "data-db-2", "node-1");
-        volume.phase = "Released".to_owned();
+        (volume.phase, volume.reclaim_policy) = ("Released".to_owned(), "Retain".to_owned());
         volume.meta.labels = labels(&[(RETAINED_LABEL, "shop.db-2")]);
         cluster.snapshot.volumes.push(volume);
     });
     let finding = cluster.finding(Code::VolumeRetained);
     assert_eq!(finding.severity, Severity::Note);
-    assert_eq!(next(&finding).as_deref(), Some("kubectl stateful migrate db-2 --finish -n shop"));
+    assert_eq!(next(&finding).as_deref(), Some("kubectl stateful cleanup db -n shop"));
     assert!(!cluster.has_finding(Code::VolumeReleased));
     assert!(!TestCluster::healthy().has_finding(Code::VolumeRetained));
 }

@@ -17,7 +17,7 @@ use std::time::Duration;
 use itertools::Itertools;
 use tokio::time::Instant;
 
-use self::recovery::should_roll_back;
+use self::recovery::{should_conclude, should_roll_back};
 pub(super) use self::rolling::Rolling;
 pub(super) use self::sequence::{Next, Runs, unless_interrupted};
 use super::Context;
@@ -237,8 +237,8 @@ impl Change<'_> {
             }
         };
         drop(progress);
-        for kill in target.kills() {
-            self.context.ui.warn(&kill);
+        for warning in target.warnings() {
+            self.context.ui.warn(&warning);
         }
         let run = journal.run().clone();
         self.record_event(&outcome, &run, journals).await;
@@ -267,7 +267,7 @@ impl Change<'_> {
             Err(StopReason::Failed { why, .. }) if run.has_nothing_to_revert() => {
                 self.close_failed_restart(&run, &why, journals).await.map_err(continues)
             }
-            Err(StopReason::Pending { step, why }) => self.report_pending(step, &why, &run, journals),
+            Err(stop) if should_conclude(&run, &stop) => self.conclude(&stop, &run, journals).await,
             Err(stop) => Err(self.stop_failure(&stop, &run, journals)),
         }
     }
@@ -382,10 +382,14 @@ impl Change<'_> {
             1 => "run this step".to_owned(),
             steps => format!("run these {steps} steps"),
         };
-        let consent = self.consent(shown, &question)?;
-        let words = shown.confirmations.iter().cloned().chain(deletion_confirmations(shown.steps()));
-        self.confirm_words(consent, &self.place([&shown.workload.namespace]), words)?;
-        Ok(consent)
+        let place = self.place([&shown.workload.namespace]);
+        let Some(Confirmation { word, .. }) = shown.confirmations.last().filter(|_| !self.args.yes && ui.can_ask())
+        else {
+            let consent = self.consent(shown, &question)?;
+            return self.confirm_words(consent, &place, deletion_confirmations(shown.steps())).map(|()| consent);
+        };
+        let typed = ui.prompt_text(&format!("type {word} to confirm this {place}"))?;
+        if typed.as_ref() == Some(word) { Ok(Consent::Prompt) } else { Err(not_confirmed()) }
     }
 
     /// Asks for the word of each confirmation, unless `--yes` is set.

@@ -8,7 +8,7 @@ use crate::journal::Journals;
 use crate::model::{Objection, Overrides, PodName, Rule, Snapshot};
 use crate::phrase::kubectl;
 use crate::plan::{
-    Confirmation, Consent, Goal, JournalEvent, OUTDATED_DATA_LOSS, OnFailure, OnInterruption, Plan, Progress,
+    Confirmation, Consent, Effect, Goal, JournalEvent, OUTDATED_DATA_LOSS, OnFailure, OnInterruption, Plan, Progress,
     Relocation, RequiredReads, Resized, Run, Stage, VolumeChoice, WorkloadRef,
 };
 use crate::planner;
@@ -313,11 +313,36 @@ pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
             must_not_wait || rolls_back && run.irreversible_reason().is_none()
         }
         StopReason::Interrupted { .. } => must_not_wait,
-        StopReason::Pending { .. } | StopReason::Journal { .. } => false,
+        StopReason::Journal { .. } => false,
     }
 }
 
+/// Whether a run that has stopped has achieved its goal, and only failed to bring a member back.
+pub(super) fn should_conclude(run: &Run, stop: &StopReason) -> bool {
+    let (StopReason::Failed { step, .. } | StopReason::Interrupted { step, .. }) = stop else { return false };
+    run.plan.phase_of(*step).is_some_and(|phase| phase.on_failure == OnFailure::Conclude)
+}
+
 impl Change<'_> {
+    /// Ends a promotion whose last steps have not brought a member back.
+    pub(super) async fn conclude(&self, stop: &StopReason, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
+        close(run, JournalEvent::Finished, journals).await?;
+        let ((kind, message), set, ui) =
+            (super::report::describe_stop(stop, run), &run.plan.workload, &self.context.ui);
+        ui.print_stderr(&plan::ways_back(&run.plan, &run.plan.absent, &ui.stderr_screen()));
+        let rejoining = run.plan.steps().find_map(|step| {
+            if let Effect::Fence { member, fenced: false, .. } = &step.effect { Some(member) } else { None }
+        });
+        let status = kubectl("stateful status {} -n {}", &[&set.name, &set.namespace]);
+        let failure =
+            Failure::new(kind, format!("{} is done, but a member has not rejoined: {message}", run.plan.goal));
+        let rebuild = rejoining.map(|pod| {
+            let rebuild = kubectl("stateful rebuild {} -n {}", &[pod, &set.namespace]);
+            format!("give {pod} a new volume, and keep the old one: `{rebuild}`")
+        });
+        Err(rebuild.into_iter().fold(failure, Failure::hint).hint(format!("`{status}` shows its state")))
+    }
+
     /// Ends the run of a member that did not come back. It has nothing to revert, and must not block the repair.
     pub(super) async fn close_failed_restart(
         &self,

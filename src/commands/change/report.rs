@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use super::Change;
-use crate::commands::journal_args::{resume_hint, with_recovery_hints};
+use crate::commands::journal_args::with_recovery_hints;
 use crate::execute::StopReason;
 use crate::execute::effects::statefulset;
 use crate::failure::{Failure, FailureKind};
@@ -33,13 +33,11 @@ impl Change<'_> {
         let Plan { goal, id, .. } = &run.plan;
         let done = format!("{}/{} steps", run.steps_done(), run.plan.step_count());
         let (reason, message, warning) = match outcome {
-            Ok(()) | Err(StopReason::Pending { .. }) => {
-                ("Changed", format!("{goal} done, {done}, by {} (run {id})", journals.author), false)
-            }
+            Ok(()) => ("Changed", format!("{goal} done, {done}, by {} (run {id})", journals.author), false),
             Err(stop) => {
                 let why = match stop {
                     StopReason::Interrupted { .. } => "interrupted".to_owned(),
-                    StopReason::Failed { why, .. } | StopReason::Pending { why, .. } => why.clone(),
+                    StopReason::Failed { why, .. } => why.clone(),
                     StopReason::Journal { why, .. } => why.to_string(),
                 };
                 ("Stopped", format!("{goal} stopped, {done}, by {} (run {id}): {why}", journals.author), true)
@@ -123,38 +121,8 @@ impl Change<'_> {
         let ui = &self.context.ui;
         if self.args.data_format().is_none() {
             ui.print_stderr(&plan::notes(&plan.notes, &ui.stderr_screen()));
+            ui.print_stderr(&plan::ways_back(plan, &plan.absent, &ui.stderr_screen()));
         }
-        Ok(())
-    }
-
-    /// Reports a run that has achieved its goal, while its last steps wait for a node that is down.
-    pub(super) fn report_pending(
-        &self,
-        step: usize,
-        why: &str,
-        run: &Run,
-        journals: &Journals<'_>,
-    ) -> Result<(), Failure> {
-        let remaining = run.plan.step_count() - step;
-        let pending = phrase::count(remaining, "step");
-        let text = match self.args.data_format() {
-            Some(_) => format!("{{\"event\":\"finished\",\"pendingSteps\":{remaining}}}\n"),
-            None => {
-                format!("statefulset/{}: {} done, {pending} pending: {why}\n", journals.workload.name, run.plan.goal)
-            }
-        };
-        let (Written::All | Written::ReaderGone) = self.context.ui.print_wrapped(&text)?;
-        let ui = &self.context.ui;
-        for step in run.plan.steps().skip(step) {
-            ui.status(&format!("  pending: {}", step.effect));
-        }
-        if self.args.data_format().is_none() {
-            ui.print_stderr(&plan::notes(
-                &[&run.plan.notes[..], &run.plan.interim_notes].concat(),
-                &ui.stderr_screen(),
-            ));
-        }
-        ui.status(&format!("when the node is back, {}", resume_hint(&journals.workload, journals.location)));
         Ok(())
     }
 
@@ -207,7 +175,7 @@ pub(super) fn describe_stop(stop: &StopReason, run: &Run) -> (FailureKind, Strin
             let wait_reason = if wait_reason.is_empty() { String::new() } else { format!(", while {wait_reason}") };
             (FailureKind::Interrupted, format!("interrupted at step {} of {steps}{wait_reason}", step + 1))
         }
-        StopReason::Failed { step, why } | StopReason::Pending { step, why } => at(*step, why),
+        StopReason::Failed { step, why } => at(*step, why),
         StopReason::Journal { step, why } => at(*step, why),
     }
 }

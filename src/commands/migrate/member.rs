@@ -1,16 +1,15 @@
-//! The plans for one member: its migration, the switchover before it, and the cleanup after it.
+//! The plans for one member: its migration, and the switchover before it.
 
 use std::time::Duration;
 
 use kubectl_stateful_mover::program::find_mover;
 
 use crate::analyze::Criteria;
-use crate::commands::change::{Change, accept, run_id};
-use crate::commands::journal_args::journal_failure;
+use crate::commands::change::{Change, run_id};
 use crate::commands::plan_input::PlanInput;
 use crate::commands::promote;
 use crate::failure::Failure;
-use crate::model::{Objection, PodName, Rule, Snapshot, Workload};
+use crate::model::{PodName, Rule, Snapshot, Workload};
 use crate::plan::{Plan, Relocation, Stage, WorkloadRef};
 use crate::planner::{self, Migrate, Refusal, Situation};
 
@@ -90,34 +89,6 @@ impl Member<'_> {
     pub(in crate::commands) async fn run(&self, workload: &Workload) -> Result<(), Failure> {
         Box::pin(self.change.plan_and_run(WorkloadRef::of(workload), async || self.plan(&self.read().await?).await))
             .await
-    }
-
-    /// Refuses if a PVC from which the member has resynced is gone. All members may then be in sync, and empty.
-    async fn check_sources(&self, workload: &Workload, snapshot: &Snapshot) -> Result<Option<Objection>, Failure> {
-        let Change { context, cluster, args, .. } = self.change;
-        let journals = context.journals(cluster, WorkloadRef::of(workload), &args.journal_args).await;
-        let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
-        let loss = planner::lost_source(&found.readable().collect::<Vec<_>>(), self.pod, snapshot);
-        Ok(loss.map(|why| {
-            Rule::Diverged
-                .permanent(format!("{} has resynced, and {why}", self.pod))
-                .hint("only if the running members have all data")
-        }))
-    }
-
-    /// Deletes the old volumes.
-    pub(in crate::commands) async fn finish(&self, workload: &Workload) -> Result<(), Failure> {
-        Box::pin(self.change.plan_and_run(WorkloadRef::of(workload), async || self.plan_finish(workload).await)).await
-    }
-
-    pub(super) async fn plan_finish(&self, workload: &Workload) -> Result<Plan, Failure> {
-        let (snapshot, now) = (self.read().await?, (self.change.context.now)());
-        let accepted = accept(&self.request.overrides, self.check_sources(workload, &snapshot).await?)?;
-        let situation = self.input.situation(&snapshot, self.criteria)?;
-        let plan = planner::finish(&situation, self.pod, &self.request.overrides, run_id(now), now);
-        let mut plan = plan.map_err(|refusal| self.change.refusal_failure(&refusal))?;
-        plan.accepted.extend(accepted);
-        Ok(plan)
     }
 
     /// Plans the switchover from the member.

@@ -1,6 +1,6 @@
 //! The migrations of one command, and its sequences in which each plan is confirmed by itself.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::Member;
@@ -10,9 +10,7 @@ use crate::commands::plan_input::PlanInput;
 use crate::execute::Interrupt;
 use crate::failure::Failure;
 use crate::journal::Journals;
-use crate::model::Objection;
-use crate::model::{Overrides, PodName, Workload, parse_ordinal};
-use crate::phrase::list;
+use crate::model::{Objection, Overrides, PodName, Workload};
 use crate::plan::{MigrateOptions, Plan, Sequence, WorkloadRef};
 use crate::planner::Migrate;
 
@@ -33,21 +31,17 @@ impl<'a> Migrations<'a> {
     pub(in crate::commands) fn resumed(
         change: &Change<'a>,
         plan: &Plan,
-        options: Option<&MigrateOptions>,
+        options: &MigrateOptions,
         overrides: Overrides,
     ) -> Self {
-        let mut resumed = Self {
-            change: Change { probe_timeout: plan.probe_timeout, ..*change },
+        let MigrateOptions { to, strategy, volume, copy, engine, unverified, snapshot } = options.clone();
+        let (interactive, may_stay) = (!change.args.skips_confirmation(), volume.is_some());
+        Self {
+            change: Change { probe_timeout: plan.probe_timeout, unverified, snapshot, ..*change },
             input: PlanInput::of(plan),
-            criteria: Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: Some(plan.engine.clone()) },
-            request: Migrate { overrides, interactive: !change.args.skips_confirmation(), ..Migrate::default() },
-        };
-        if let Some(MigrateOptions { to, strategy, volume, copy, engine, unverified, snapshot }) = options.cloned() {
-            resumed.request = Migrate { to, strategy, may_stay: volume.is_some(), volume, copy, ..resumed.request };
-            resumed.criteria.engine = engine;
-            resumed.change = Change { unverified, snapshot, ..resumed.change };
+            criteria: Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine },
+            request: Migrate { to, strategy, overrides, interactive, volume, may_stay, copy, ..Migrate::default() },
         }
-        resumed
     }
 
     pub(super) fn options(&self) -> MigrateOptions {
@@ -99,28 +93,13 @@ impl<'a> Migrations<'a> {
             let queue = [Task::Switchover(successor), Task::Migration]
                 .into_iter()
                 .take(1 + usize::from(self.change.applies_changes()));
-            let queue = queue.map(|task| (pod.clone(), task)).collect();
-            return self.change.drive(&mut Tasks { migrations: self, set, queue }, journals, interrupt).await;
+
+            return self
+                .change
+                .drive(&mut Tasks { migrations: self, set, pod, queue: queue.collect() }, journals, interrupt)
+                .await;
         }
         member.run(set).await
-    }
-
-    /// Deletes the old volumes of all members, also of those that were removed since.
-    pub(in crate::commands) async fn finish_all(&self, set: &Workload, interrupt: &Interrupt) -> Result<(), Failure> {
-        let (Change { context, cluster, .. }, input) = (&self.change, self.input(set));
-        let snapshot = input.read(context, cluster, &self.criteria).await?;
-        let situation = input.situation(&snapshot, &self.criteria)?;
-        let claims = snapshot.volumes.iter().filter_map(|volume| volume.claim.as_ref());
-        let ordinals: BTreeSet<u32> =
-            claims.filter_map(|claim| parse_ordinal(claim.name.as_str().rsplit_once('-')?.1)).collect();
-        let mut pods: Vec<PodName> = ordinals.into_iter().map(|ordinal| set.pod_name(ordinal)).collect();
-        pods.retain(|pod| !situation.retained_volumes(pod).is_empty());
-        if pods.is_empty() {
-            return Err(Failure::refused(format!("no old volume of {} was found", set.display())));
-        }
-        context.ui.print_stderr(&format!("each of these members has its own plan: {}\n", list(&pods)));
-        let queue = pods.into_iter().map(|pod| (pod, Task::Cleanup)).collect();
-        self.change.drive(&mut Tasks { migrations: self, set, queue }, &mut self.journals(set).await, interrupt).await
     }
 }
 
@@ -129,31 +108,29 @@ enum Task {
     /// To this candidate.
     Switchover(PodName),
     Migration,
-    Cleanup,
 }
 
 struct Tasks<'a> {
     migrations: &'a Migrations<'a>,
     set: &'a Workload,
-    queue: VecDeque<(PodName, Task)>,
+    pod: &'a PodName,
+    queue: VecDeque<Task>,
 }
 
 impl Runs for Tasks<'_> {
     async fn next(&mut self, journals: &mut Journals<'_>, interrupt: &Interrupt) -> Result<Next, Failure> {
-        let input = &self.migrations.input(self.set);
-        while let Some((pod, task)) = self.queue.pop_front() {
-            let member = self.migrations.member(input, &pod);
+        let (input, pod) = (&self.migrations.input(self.set), self.pod);
+        while let Some(task) = self.queue.pop_front() {
+            let member = self.migrations.member(input, pod);
             let part_of = match task {
                 Task::Switchover(_) => {
                     Some(Sequence::Migration { pod: pod.clone(), options: self.migrations.options() })
                 }
                 Task::Migration => None,
-                Task::Cleanup => (!self.queue.is_empty()).then_some(Sequence::Cleanup),
             };
             let plan = async || match &task {
                 Task::Switchover(to) => member.plan_switchover(member.read().await?, to).await,
                 Task::Migration => member.plan(&member.read().await?).await,
-                Task::Cleanup => member.plan_finish(self.set).await,
             };
             let build_plan =
                 async || Ok(Plan { part_of: part_of.clone(), ..unless_interrupted(interrupt, plan()).await? });
@@ -165,7 +142,7 @@ impl Runs for Tasks<'_> {
                 Ok(None) => {}
                 // The pod of the old primary becomes ready a moment after its switchover.
                 Err(refusal) if matches!(task, Task::Migration) && is_transient(&refusal) => {
-                    self.queue.push_front((pod, task));
+                    self.queue.push_front(task);
                     return Ok(Next::Wait { refusal, timeout: SETTLE_TIME });
                 }
                 Err(failure) => return Err(failure),

@@ -34,23 +34,20 @@ pub(super) use migrations::Migrations;
   # Move the StatefulSet pods of all namespaces off node-3
   kubectl stateful migrate --off-node node-3 -A")]
 pub struct Args {
-    /// Member to migrate: name of its pod, or NAME/ORDINAL; with --storage-class, --size or --finish also a StatefulSet
+    /// Member to migrate: name of its pod, or NAME/ORDINAL; with --storage-class or --size also a StatefulSet
     #[arg(value_name = "POD|NAME/ORDINAL", required_unless_present = "off_node", conflicts_with = "off_node")]
     member: Option<String>,
     /// Migrate all StatefulSet pods on this node, one after another; with -A those of all namespaces
     #[arg(long, alias = "from-node", value_name = "NODE")]
     off_node: Option<String>,
     /// StorageClass of the new volumes; the member stays on its node unless --to is given
-    #[arg(long, value_name = "CLASS", conflicts_with_all = ["off_node", "finish", "strategy"])]
+    #[arg(long, value_name = "CLASS", conflicts_with_all = ["off_node", "strategy"])]
     storage_class: Option<String>,
     /// Size of the new volumes, for example 50Gi; the data may fill 75% of a smaller one
-    #[arg(long, value_name = "SIZE", value_parser = parse_volume_size, conflicts_with_all = ["off_node", "finish", "strategy"])]
+    #[arg(long, value_name = "SIZE", value_parser = parse_volume_size, conflicts_with_all = ["off_node", "strategy"])]
     size: Option<u64>,
     #[command(flatten)]
     template: TemplateArgs,
-    /// Delete the old volumes of a migrated member with their data, and remove the out-of-service taint from its old node
-    #[arg(long, conflicts_with_all = ["off_node", "to", "strategy", "evict_timeout", "helper_image", "bwlimit", "snapshot"])]
-    finish: bool,
     /// Target node; if no volume is copied, the scheduler chooses, and this must be the only eligible node [default: a schedulable
     /// node with the fewest members of the StatefulSet]
     #[arg(long, value_name = "NODE")]
@@ -107,20 +104,18 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         return Box::pin(migrations.evacuate(&node, context.namespaces.scope(cluster), interrupt)).await;
     };
     let changes_volumes = args.size.is_some() || args.storage_class.is_some();
-    let (name, pod) = find_target(word, changes_volumes || args.finish, context, cluster).await?;
+    let (name, pod) = find_target(word, changes_volumes, context, cluster).await?;
     let workload = find_workload(&name, context, cluster).await?;
     let storage =
         changes_volumes.then(|| args.template.change(&workload, args.size, args.storage_class.clone())).transpose()?;
-    if let (Some(storage), None) = (&storage, &pod) {
-        return args.migrate_all(context, cluster, storage.clone()).await;
-    }
+    let (pod, storage) = match (pod, storage) {
+        (Some(pod), storage) => (pod, storage),
+        (None, Some(storage)) => return args.migrate_all(context, cluster, storage).await,
+        (None, None) => unreachable!("only a change of volumes accepts a StatefulSet"),
+    };
     migrations.request =
         Migrate { volume: storage.map(|storage| storage.volume), may_stay: changes_volumes, ..args.request() };
-    match &pod {
-        None => Box::pin(migrations.finish_all(&workload, interrupt)).await,
-        Some(pod) if args.finish => migrations.member(&migrations.input(&workload), pod).finish(&workload).await,
-        Some(pod) => Box::pin(migrations.migrate(&workload, pod, interrupt)).await,
-    }
+    Box::pin(migrations.migrate(&workload, &pod, interrupt)).await
 }
 
 impl Args {
@@ -153,7 +148,7 @@ impl Args {
 }
 
 /// Finds the StatefulSet that a word names, and the member unless it names all of them.
-async fn find_target(
+pub(super) async fn find_target(
     word: &str,
     accepts_all: bool,
     context: &Context,

@@ -110,7 +110,7 @@ fn check_joins(request: &AdditionRequest<'_>, size: usize) -> Option<Objection> 
         let has_flag = request.launch_settings.iter().any(|text| text.contains("--initial-cluster-state"));
         let name = if has_flag { "--initial-cluster-state" } else { "ETCD_INITIAL_CLUSTER_STATE" };
         let objection = refuse("the pod template does not set the initial cluster state to existing".to_owned(), rule)
-            .hint(format!("set {name}=existing in the pod template first; that restarts the members, which pauses writes if there are fewer than 3"));
+            .hint(format!("set {name}=existing in the pod template first, and list {} in the initial cluster; that restarts the members, which pauses writes if there are fewer than 3", request.name));
         // A script or a configuration file may set it.
         return Some(if states == ["new"] { objection } else { objection.under(Rule::SelfJoin) });
     }

@@ -28,8 +28,8 @@ mod tests;
 use crate::engine::condition::judge;
 use crate::engine::peers::unresponsive_peers;
 use crate::engine::{
-    AdditionMethod, Copies, Engine, FailoverManager, FixedSettings, FollowEmpty, Joining, Operations, Promoter,
-    RemovalMethod, Restart, Resync,
+    AdditionMethod, Copies, Engine, FailoverManager, FixedSettings, FollowEmpty, Operations, Promoter, RemovalMethod,
+    Restart, Resync,
 };
 use crate::model::{Pod, ProbeOutput, Topology, Workload};
 use probed_pod::read_pods;
@@ -65,11 +65,7 @@ pub(super) const MYSQL: Engine = Engine {
     operations: Operations { pipes: operations::PIPES, cleanups: operations::CLEANUPS, ..operations::OPERATIONS },
     copies: Copies { follow_empty: FollowEmpty::FirstPeer, ..Copies::USUAL },
     fixed_settings: FixedSettings { memory: "innodb_buffer_pool_size", cpu: "its I/O and replication threads" },
-    addition: AdditionMethod {
-        joining: Joining::Template(rebuild::check_addition),
-        risk: Some("may start a second primary"),
-        ..AdditionMethod::BY_TEMPLATE
-    },
+    addition: AdditionMethod { risk: Some("may start a second primary"), ..AdditionMethod::BY_TEMPLATE },
     ..Engine::UNKNOWN
 };
 
@@ -93,7 +89,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
         topology.objections.extend(unresponsive_peers(&topology.members, outputs));
         topology
     } else {
-        topology::topology(&probed_pods)
+        probed_pods.compare_primaries(topology::topology(&probed_pods), Server::unshared)
     };
     let product = |server: &Server| if server.is_mariadb() { MARIADB.title } else { MYSQL.title }.to_owned();
     topology.title = topology.title.or_else(|| probed_pods.servers().next().map(product));

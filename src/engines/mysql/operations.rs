@@ -1,6 +1,6 @@
 //! The commands that change MySQL or MariaDB, or whose output another command reads.
 
-use crate::engine::operation::Parameter::{self, Host, Number, OneOf, Word};
+use crate::engine::operation::Parameter::{self, Host, Number, OneOf, Text, Word};
 use crate::engine::operation::{Definition, operations};
 use crate::engine::script::change_argv;
 use crate::plan::HELPER_INPUT;
@@ -42,6 +42,11 @@ operations! {
     DESCRIBE = "mysql.describe" () => |args| script(include_str!("promotion/describe.sh"), args);
     SET_GROUP_PRIMARY = "mysql.set-group-primary" (Word)
         => |args| script(include_str!("promotion/set-group-primary.sh"), &[args[0], GROUP_TIMEOUT_SECONDS]);
+    CLONE = "mysql.clone" (Host, Number) => |args| clone(include_str!("promotion/start-read-only.sh"), args);
+    CLONE_MARIADB = "mariadb.clone" (Host, Number) => |args| clone(include_str!("promotion/start-read-only-mariadb.sh"), args);
+    LIMIT_DATA_LOSS = "mysql.limit-data-loss" (Text, Text) => |args| limit_data_loss(include_str!("promotion/measure-data-loss.sh"), args);
+    LIMIT_DATA_LOSS_MARIADB = "mariadb.limit-data-loss" (Text, Text)
+        => |args| limit_data_loss(include_str!("promotion/measure-data-loss-mariadb.sh"), args);
     START_READ_ONLY = "mysql.start-read-only" () => |_| change_argv(include_str!("promotion/start-read-only.sh"), &[HELPER_INPUT]);
     START_READ_ONLY_MARIADB = "mariadb.start-read-only" ()
         => |_| change_argv(include_str!("promotion/start-read-only-mariadb.sh"), &[HELPER_INPUT]);
@@ -51,6 +56,10 @@ pub(super) const PIPES: &[(Definition, Definition)] = &[
     (ACCOUNT, TEST_CONNECTION),
     (CREDENTIALS, DEMOTE),
     (CREDENTIALS, SAVE_CREDENTIALS),
+    (DESCRIBE, CLONE),
+    (DESCRIBE, CLONE_MARIADB),
+    (DESCRIBE, LIMIT_DATA_LOSS),
+    (DESCRIBE, LIMIT_DATA_LOSS_MARIADB),
     (DESCRIBE, START_READ_ONLY_MARIADB),
     (DESCRIBE, START_READ_ONLY),
     (EXECUTED_GTIDS, CATCH_UP),
@@ -63,4 +72,17 @@ pub(super) const CLEANUPS: &[Definition] = &[SET_VARIABLES];
 fn script(text: &str, args: &[&str]) -> Vec<String> {
     let client = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("statements.sh"));
     change_argv(&[client, text].concat(), args)
+}
+
+/// The script of a helper pod that fills an empty volume, and then configures its server to start read-only.
+fn clone(start_read_only: &str, args: &[&str]) -> Vec<String> {
+    let load = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("clone.sh"));
+    change_argv(&[load, start_read_only].concat(), &[&[HELPER_INPUT], args].concat())
+}
+
+/// The script of a helper pod that runs `measure` on the data directory which its input names.
+fn limit_data_loss(measure: &str, args: &[&str]) -> Vec<String> {
+    let start = format!("wait_for_input {HELPER_INPUT}\ndir=$(cut -d ' ' -f 3- {HELPER_INPUT})\nmeasure() {{\n");
+    let end = "}\nmeasured=$(measure \"$1\" \"$2\" \"$dir\")\n";
+    change_argv(&[&start, measure, end, include_str!("promotion/limit-data-loss.sh")].concat(), args)
 }

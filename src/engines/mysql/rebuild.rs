@@ -1,54 +1,74 @@
-//! The rebuild of a member, which its template must fill.
+//! A member on new volumes: a helper pod loads a dump of the primary, and then the member replicates from there.
 
-use super::probed_pod::{ProbedPod, ProbedPods};
+use super::operations;
+use super::probed_pod::ProbedPods;
+use super::promotion::{check_gtids, steps};
 use super::server::Server;
-use crate::engine::{AdditionRequest, ProbeAnswers, Rebuild, RebuildRequest};
-use crate::model::{Objection, PodName, Rule};
+use crate::engine::{MemberServer, ProbeAnswers, Rebuild, RebuildRequest, Rejoin};
 
-/// Plans the rebuild of a member. Its template must fill the new volume.
+/// Plans the rebuild of a member. In a group or a Galera cluster, its template must make it join.
 pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
-    let probed_pods = answers.parse(Server::read);
-    if let Some(objection) = check_own_writes(&probed_pods, request.name) {
-        return Rebuild::refused(objection);
+    if answers.topology.is_peer_cluster() || answers.topology.has_failover_manager() {
+        return Rebuild::by_template("starts a new, writable database unless its template makes it join the others");
     }
-    let is_purged = others(&probed_pods, request.name)
-        .any(|one| one.is_writable && one.logs.first().is_none_or(|(name, _)| !name.ends_with(".000001")));
-    Rebuild::by_template(if is_purged {
-        "gets no data unless its template clones another member: the first binary log of the primary is purged"
-    } else {
-        "starts a new, writable database unless its template clones or replicates the others"
+    clone(answers, &answers.parse(Server::read), request).unwrap_or_else(|why| {
+        Rebuild::by_template(&format!(
+            "starts a new, writable database unless its template clones the primary; a helper pod cannot, because {why}"
+        ))
     })
 }
 
-/// A new replica starts empty, like a rebuilt one.
-pub(super) fn check_addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Option<Objection> {
-    let is_empty_replica = !request.reuses_volume && !answers.topology.is_peer_cluster();
-    is_empty_replica.then(|| check_own_writes(&answers.parse(Server::read), &request.name))?
-}
+/// Plans the dump, or returns why none is possible.
+fn clone(
+    answers: &ProbeAnswers<'_>,
+    probed_pods: &ProbedPods<'_>,
+    request: &RebuildRequest<'_>,
+) -> Result<Rebuild, &'static str> {
+    let name = request.name;
+    let responding =
+        || request.servers.iter().filter_map(|member| Some((member, probed_pods.answer_of(&member.pod.name).ok()?)));
+    let is_primary = |member: &MemberServer| answers.topology.primaries().any(|one| one.pod == member.name());
+    let (primary, server) = responding().find(|(member, _)| is_primary(member)).ok_or("no primary responds")?;
+    let (host, port) =
+        (primary.host.as_deref().ok_or("the primary has no DNS name")?, server.variable("port").unwrap_or("3306"));
+    if !check_gtids(responding()).is_empty() || !server.is_mariadb() && !server.can_persist_read_only() {
+        return Err("it needs replication by GTIDs, and MySQL 8 or MariaDB");
+    }
+    let directory = server.variable("datadir").unwrap_or_default();
+    let mut mounts = request.workload.template.containers.iter().flat_map(|container| &container.mounts);
+    let is_on_pvc = |volume: &String| request.workload.claim_templates.iter().any(|template| template.name == *volume);
+    mounts
+        .find(|(volume, path)| is_on_pvc(volume) && directory.starts_with(path))
+        .ok_or("its data directory is unknown")?;
 
-/// Refuses to start a member empty that would become incomplete, as `completeness` describes.
-fn check_own_writes(probed_pods: &ProbedPods<'_>, name: &PodName) -> Option<Objection> {
-    let others: Vec<&Server> = others(probed_pods, name).collect();
-    let is_other = |origin: &str| {
-        others.iter().any(|one| one.id.to_string() == origin || one.variable("server_uuid") == Some(origin))
+    // Only replicas have the credentials. Without another one they are saved on the primary, as a failover does.
+    let replicas = || responding().filter(|(_, server)| server.channels.len() == 1).map(|(member, _)| member);
+    let (before, credentials, last) = match (replicas().find(|member| member.name() != *name), replicas().next()) {
+        (Some(other), _) => (None, steps::credentials(other), None),
+        (None, own) => (
+            own.map(|own| steps::save_credentials(own, primary, name.as_str())),
+            steps::saved_credentials(primary),
+            Some(steps::delete_saved_credentials(primary)),
+        ),
     };
-    (!others.iter().copied().flat_map(origins).all(is_other)).then(|| {
-        let measured =
-            format!("{name} may have been the primary, and would skip its own transactions in the binary log");
-        Rule::OwnWrites
-            .permanent(measured)
-            .limit("it must get all data")
-            .hint("check that the template gives it a server_id that no member has had")
+    let operation = if server.is_mariadb() { operations::CLONE_MARIADB } else { operations::CLONE };
+    let clone = Rejoin {
+        description: format!("load a dump of {} onto the new volume in a helper pod", primary.pod.name),
+        operation: operation.with(&[host, port]),
+        input: steps::helper_input(primary),
+        port: port.parse().ok(),
+        timeout: Rebuild::TIMEOUT,
+        why: String::new(),
+        rejoined_when: Vec::new(),
+        after: Vec::new(),
+    };
+    let attach = steps::attach_new_pod((name, &primary.container), credentials, primary, server);
+    let note = replicas().next().is_none().then(|| format!("unless a failover has saved the credentials of a replica, {name} replicates as the user in MYSQL_REPLICATION_USER or MARIADB_REPLICATION_USER, or else as root"));
+    Ok(Rebuild {
+        note,
+        before: Vec::from_iter(before),
+        clone: Some(clone),
+        after: [attach].into_iter().chain(last).collect(),
+        ..Rebuild::default()
     })
-}
-
-fn others<'s>(probed_pods: &'s ProbedPods<'_>, name: &PodName) -> impl Iterator<Item = &'s Server> {
-    probed_pods.except(name.as_str()).filter_map(ProbedPod::server)
-}
-
-/// The servers that have written the transactions of this one: by `server_id` in MariaDB, by UUID in MySQL.
-fn origins(server: &Server) -> impl Iterator<Item = &str> {
-    let gtids = |name| server.variable(name).unwrap_or_default().split(',');
-    let uuids = gtids("gtid_executed").filter_map(|set| Some(set.split_once(':')?.0.trim().trim_start_matches("\\n")));
-    gtids("gtid_binlog_state").filter_map(|gtid| gtid.split('-').nth(1)).chain(uuids)
 }

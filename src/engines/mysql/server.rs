@@ -271,3 +271,15 @@ fn log(row: &Row) -> Option<(String, u64)> {
 fn sessions(row: &Row) -> Option<(String, u32)> {
     Some((cell(row, &["state"])?.to_owned(), cell(row, &["number"])?.parse().ok()?))
 }
+
+impl Server {
+    /// Describes the transactions that another primary lacks.
+    pub(super) fn unshared(&self, other: &Self) -> Option<String> {
+        let gtids = self.difference(other)?;
+        Some(match gtids.count() {
+            _ if gtids.is_empty() => "no transaction".to_owned(),
+            Some(number) => crate::phrase::count(number, "transaction"),
+            None => format!("transactions up to {gtids}"),
+        })
+    }
+}

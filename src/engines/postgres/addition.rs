@@ -27,6 +27,7 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
     });
     if !request.reuses_volume {
         addition.objections.extend(check_clones(request.launch_settings));
+        addition.is_cloned_by_template = addition.objections.is_empty();
         return addition;
     }
     let standbys: Vec<_> = topology.members.iter().filter(|one| one.role.value() == Some(&Role::Replica)).collect();
@@ -70,6 +71,13 @@ fn clone(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Result<Reb
     });
     let (example, server) = standbys
         .max_by_key(|(member, server)| (server.wal_receiver.is_some(), member.name() == *name))
+        // A standby keeps that setting when it is promoted.
+        .or_else(|| {
+            Some((
+                primary,
+                probed_pods.answer_of(&primary.pod.name).ok().filter(|server| server.primary_host.is_some())?,
+            ))
+        })
         .ok_or("no standby reports its primary_conninfo")?;
     let directory = server.settings.data_directory.as_deref().unwrap_or_default();
     let [template] = &request.workload.claim_templates[..] else { return Err("a member has several PVCs") };
@@ -99,10 +107,10 @@ fn clone(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Result<Reb
         timeout: Rebuild::TIMEOUT,
         why: String::new(),
         rejoined_when: vec![streams_from(name.as_str(), &primary.pod.name)],
-        after: Vec::from_iter(drop_slot(&temporary)),
+        after: Vec::new(),
     };
     let before = drop_slot(&slot).filter(|_| is_lost).into_iter().chain(created).collect();
-    Ok(Rebuild { before, clone: Some(clone), ..Rebuild::default() })
+    Ok(Rebuild { before, clone: Some(clone), after: Vec::from_iter(drop_slot(&temporary)), ..Rebuild::default() })
 }
 
 fn slot_name(pod: &PodName) -> String {

@@ -79,7 +79,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
     let probed_pods = read_pods(pods, outputs);
     let mut topology = topology(&probed_pods);
     topology.findings.extend(findings::missing_slots(workload, &probed_pods));
-    topology
+    probed_pods.compare_primaries(topology, Server::unshared)
 }
 
 /// Finds a standby whose files would end its recovery after a restart.

@@ -58,11 +58,14 @@ operations! {
     CONNINFO = "postgres.conninfo" (Host, Number, Word) => |args| script(include_str!("promotion/conninfo.sh"), args);
     REJOIN = "postgres.rejoin" (Path, Host, Number, Optional(&Word)) [Text, Number]
         => |args| helper_script(concat!(include_str!("promotion/wal.sh"), include_str!("promotion/rejoin.sh")), args);
+    WAL_END = "postgres.wal-end" () => |args| script(include_str!("promotion/wal-end.sh"), args);
+    LIMIT_DATA_LOSS = "postgres.limit-data-loss" (Path, Number, Number)
+        => |args| change_argv(concat!(include_str!("promotion/wal.sh"), include_str!("promotion/limit-data-loss.sh")), &[&[HELPER_INPUT], args].concat());
     CLONE = "postgres.clone" (Path, Host, Number, Optional(&Word)) => |args| helper_script(include_str!("clone.sh"), args);
 }
 
 pub(super) const PIPES: &[(Definition, Definition)] =
-    &[(CONNINFO, CLONE), (CONNINFO, REJOIN), (SHOW_CONNINFO, CONFIGURE_STANDBY)];
+    &[(CONNINFO, CLONE), (CONNINFO, REJOIN), (SHOW_CONNINFO, CONFIGURE_STANDBY), (WAL_END, LIMIT_DATA_LOSS)];
 
 pub(super) const CLEANUPS: &[Definition] = &[DROP_SLOTS, RESTORE_SYNC_STANDBYS];
 

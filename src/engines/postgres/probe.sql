@@ -18,6 +18,15 @@ DO $$ BEGIN
     END IF;
 EXCEPTION WHEN insufficient_privilege THEN NULL;
 END $$;
+-- Where each earlier timeline of a primary has ended: "1 0/3000060,". The reasons in that file are free text.
+DO $$ BEGIN
+    IF NOT pg_is_in_recovery() THEN
+        PERFORM set_config('kubectl_stateful.history', string_agg(line[1] || ' ' || line[2], ','), false) FROM regexp_matches(
+            pg_read_file('pg_wal/' || left(pg_walfile_name(pg_current_wal_lsn()), 8) || '.history', 0, 1048576, true),
+            '^([0-9]+)[[:space:]]+([0-9A-F]+/[0-9A-F]+)', 'gn') AS line;
+    END IF;
+EXCEPTION WHEN insufficient_privilege THEN NULL;
+END $$;
 SELECT jsonb_build_object(
     'version', current_setting('server_version'),
     'user', current_user,
@@ -29,6 +38,7 @@ SELECT jsonb_build_object(
     'recovery_timeline', (SELECT min_recovery_end_timeline FROM pg_control_recovery()),
     'wal_file', CASE WHEN NOT me.in_recovery THEN pg_walfile_name(pg_current_wal_lsn())
         ELSE current_setting('kubectl_stateful.wal_file', true) END,
+    'history', current_setting('kubectl_stateful.history', true),
     'current_lsn', CASE WHEN NOT me.in_recovery THEN pg_current_wal_lsn() END,
     'flush_lsn', CASE WHEN NOT me.in_recovery THEN pg_current_wal_flush_lsn() END,
     'receive_lsn', CASE WHEN me.in_recovery THEN pg_last_wal_receive_lsn() END,

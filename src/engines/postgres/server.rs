@@ -44,6 +44,8 @@ pub(in crate::engines) struct Server {
     recovery_timeline: Option<u32>,
     /// Current WAL file of a primary; its first eight digits are the timeline.
     wal_file: Option<String>,
+    /// The earlier timelines of a primary, each with its end: `1 0/3000060,2 0/5000000`.
+    history: Option<String>,
     /// `pg_current_wal_lsn()` of a primary.
     pub(super) current_lsn: Option<Lsn>,
     /// `pg_current_wal_flush_lsn()` of a primary.
@@ -334,6 +336,23 @@ impl TryFrom<String> for Lsn {
 impl fmt::Display for Lsn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:X}/{:X}", self.0 >> 32, self.0 & 0xFFFF_FFFF)
+    }
+}
+
+impl Server {
+    /// The position at which this primary has left the timeline of another server.
+    pub(super) fn fork_from(&self, older: &Self) -> Option<Lsn> {
+        let start = format!("{} ", older.timeline()?);
+        let end = self.history.as_ref()?.split(',').find_map(|entry| entry.strip_prefix(&start))?;
+        end.to_owned().try_into().ok()
+    }
+
+    /// Describes the WAL that a primary on another timeline of the same database lacks.
+    pub(super) fn unshared(&self, other: &Self) -> Option<String> {
+        let (newer, older) = if self.timeline()? > other.timeline()? { (self, other) } else { (other, self) };
+        let fork = newer.fork_from(older)?;
+        let bytes = self.current_lsn?.0.saturating_sub(fork.0);
+        (self.system_identifier == other.system_identifier).then(|| format!("{} of WAL", crate::phrase::bytes(bytes)))
     }
 }
 

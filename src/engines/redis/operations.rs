@@ -24,6 +24,9 @@ operations! {
     ROLE = "redis.role" () => |args| server(include_str!("promotion/role.sh"), args);
     CONFIGURE_REPLICA = "redis.configure-replica" (Path, Host, Number)
         => |args| change_argv(include_str!("promotion/configure-replica.sh"), &[&[HELPER_INPUT], args].concat());
+    SHOW_CONFIG = "redis.show-config" () => |args| server(include_str!("show-config.sh"), args);
+    SEED_CONFIG = "redis.seed-config" (Path, Host, Number, Word)
+        => |args| change_argv(include_str!("seed-config.sh"), &[&[HELPER_INPUT], args].concat());
     CLUSTER_FAILOVER = "redis.cluster-failover" () => |args| server(include_str!("promotion/cluster-failover.sh"), args);
     CLUSTER_FAILOVER_FORCE = "redis.cluster-failover-force" ()
         => |_| server(include_str!("promotion/cluster-failover.sh"), &["FORCE"]);
@@ -34,7 +37,7 @@ operations! {
     SENTINEL_FAILOVER = "redis.sentinel-failover" (Text) => |args| sentinel(include_str!("promotion/sentinel-failover.sh"), args);
 }
 
-pub(super) const PIPES: &[(Definition, Definition)] = &[(ROLE, CONFIGURE_REPLICA)];
+pub(super) const PIPES: &[(Definition, Definition)] = &[(ROLE, CONFIGURE_REPLICA), (SHOW_CONFIG, SEED_CONFIG)];
 
 pub(super) const CLEANUPS: &[Definition] = &[SET_PRIORITY, UNFENCE];
 

@@ -125,6 +125,23 @@ fn check_sentinel_quorum(
     found
 }
 
+/// Builds the steps after a rebuild: the sentinel of that member has a new ID, and the others would count the old one in every vote.
+pub(super) fn forget_old_sentinel(probed_pods: &ProbedPods<'_>, rebuilt: &PodName) -> Vec<Step> {
+    let responding: Vec<_> = probed_pods
+        .except(rebuilt.as_str())
+        .filter_map(|probed| Some((probed, probed.details.sentinel.as_ref()?.as_ref().ok()?)))
+        .collect();
+    let forget = |probed: &ProbedPod<'_>, monitored: &MonitoredMaster| {
+        let (pod, name) = (probed.name(), monitored.name.clone());
+        let current = RemovalCheck::Current { name, others: responding.len().to_string() }
+            .of(pod, format!("the sentinel of {pod} lists only running sentinels"));
+        let mut step = reset_step(monitored, probed, &format!("the old sentinel of {rebuilt}"), current)?;
+        step.requires.push(replicating_check(rebuilt));
+        Some(step)
+    };
+    responding.iter().flat_map(|(probed, all)| all.iter().filter_map(|monitored| forget(probed, monitored))).collect()
+}
+
 /// Builds the step that makes one sentinel forget the member. Sentinels are reset one after another, each only after the
 /// previous one has found all others again: otherwise none could agree on a failover meanwhile.
 fn reset_sentinel(
@@ -133,22 +150,27 @@ fn reset_sentinel(
     removed: &ProbedPod<'_>,
     remaining: &[&ProbedPod<'_>],
 ) -> Option<Step> {
-    let sentinel = MemberServer::in_container(probed.pod, recognise::sentinel(probed.pod)?);
     let (pod, name, gone) = (probed.name(), &monitored.name, removed.name());
     let others = remaining.iter().filter(|other| other.name() != pod && other.details.sentinel.is_some()).count();
     let ip = removed.pod.ip.clone().unwrap_or_default();
     let forgotten =
         RemovalCheck::Forgotten { name: name.clone(), gone: gone.to_owned(), ip, others: others.to_string() };
+    let description = format!("the sentinel of {pod} no longer lists {gone}, and has found the other members again");
+    reset_step(monitored, probed, gone, forgotten.of(pod, description))
+}
+
+fn reset_step(monitored: &MonitoredMaster, probed: &ProbedPod<'_>, gone: &str, forgotten: Check) -> Option<Step> {
+    let sentinel = MemberServer::in_container(probed.pod, recognise::sentinel(probed.pod)?);
+    let (pod, name) = (probed.name(), &monitored.name);
     let description = format!("make the sentinel of {pod} forget {gone} (SENTINEL RESET {name})");
     let effect = sentinel.command(description, operations::RESET_SENTINEL.with(&[name]));
     let undo = Undo::NotNeeded { why: "sentinels find a returning replica by themselves".to_owned() };
-    let description = format!("the sentinel of {pod} no longer lists {gone}, and has found the other members again");
     Some(Step {
         // A sentinel finds the replicas only through the master: after a reset, it could not replace one that is down.
         requires: vec![
             RemovalCheck::MasterUp { name: name.clone() }.of(pod, format!("the sentinel of {pod} reaches the master")),
         ],
-        ensures: vec![forgotten.of(pod, description)],
+        ensures: vec![forgotten],
         ..Step::idempotent(effect, undo, RESET_TIMEOUT)
     })
 }
@@ -170,6 +192,11 @@ pub(super) enum RemovalCheck {
     MasterUp {
         name: String,
     },
+    /// It lists replicas, and at least this number of `others`, none of which is down.
+    Current {
+        name: String,
+        others: String,
+    },
     /// It no longer lists the pod `gone` with its `ip`, and lists a number of `others`.
     Forgotten {
         name: String,
@@ -186,6 +213,14 @@ impl Condition for RemovalCheck {
             Self::Replicating => judge_replicating(pod, answers.topology),
             Self::Disconnected { ip } => is_disconnected(pod, ip, all),
             Self::MasterUp { name } => judge_sentinel(pod, name, all, |_, monitored| reaches_master(monitored, all)),
+            Self::Current { name, others } => judge_sentinel(pod, name, all, |_, monitored| {
+                let has_all = others.parse().is_ok_and(|others: usize| monitored.others.len() >= others);
+                if has_all && monitored.others.iter().all(|other| other.is_up) && !monitored.replicas.is_empty() {
+                    Verdict::Holds
+                } else {
+                    Verdict::not_yet(format!("the sentinel of {pod} has not found the other members yet"))
+                }
+            }),
             Self::Forgotten { name, gone, ip, others } => judge_sentinel(pod, name, all, |probed, monitored| {
                 is_forgotten(probed, monitored, gone, ip, others.parse().unwrap_or(usize::MAX), all)
             }),

@@ -1,22 +1,56 @@
 //! Whether a member can start with an empty or outdated volume without a loss of data.
 
-use super::removal::{check_no_cascade, replicating_check};
+use super::operations;
+use super::promotion::{HELPER_POD_TIMEOUT, demote, is_on_pvc};
+use super::removal::{check_no_cascade, forget_old_sentinel, replicating_check};
 use super::topology::{ProbedPod, is_cluster, read_pods};
 use crate::engine::removal::no_resync;
-use crate::engine::{ProbeAnswers, Rebuild, RebuildRequest};
+use crate::engine::{ProbeAnswers, Rebuild, RebuildRequest, Rejoin};
 use crate::model::{Member, Objection, PodName};
-use crate::plan::Check;
+use crate::plan::{Check, Step, Undo};
 
-/// Plans the rebuild of a replica. Most templates make their first ordinal the master.
+/// Plans the rebuild of a replica. Many templates start their first ordinal as a master, and the others as its replicas.
 pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
-    let is_first = *request.name == request.workload.pod_name(request.workload.first_ordinal);
-    let plan = if is_first {
-        Rebuild::by_template("may start as a master, because it has the first ordinal")
-    } else {
-        Rebuild::default()
+    match resynced_when(answers, request.name) {
+        Err(objection) => Rebuild::refused(objection),
+        // The sentinels attach it, and clients ask them for the master.
+        Ok(check) if answers.topology.has_failover_manager() => {
+            let after = forget_old_sentinel(&read_pods(answers.pods, answers.outputs), request.name);
+            Rebuild { resynced_when: Some(check), after, ..Rebuild::default() }
+        }
+        Ok(check) => {
+            let unknown =
+                || Rebuild::by_template("may start as a master, and the address of the present one is unknown");
+            Rebuild { resynced_when: Some(check), ..attach(answers, request).unwrap_or_else(unknown) }
+        }
+    }
+}
+
+/// Gives the new volume the configuration of a replica. If the configuration is not on a volume, the member is attached as soon as it responds.
+fn attach(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Option<Rebuild> {
+    let (name, probed_pods) = (request.name.as_str(), read_pods(answers.pods, answers.outputs));
+    let master =
+        request.servers.iter().find(|one| answers.topology.primaries().any(|master| master.pod == one.name()))?;
+    let server = probed_pods.answer_of(&master.pod.name).ok()?;
+    // Replicas may use a port other than the one that the master reports, for TLS.
+    let port =
+        probed_pods.servers().find_map(|server| Some(&server.upstream.as_ref()?.port)).or(server.port.as_ref())?;
+    let host = master.host.as_deref()?;
+    let Some(file) = server.file.as_deref().filter(|file| is_on_pvc(request.workload, &master.container, file)) else {
+        let undo = Undo::NotNeeded { why: "replicas always replicate from the current master".to_owned() };
+        return Some(Rebuild { after: vec![Step { undo, ..demote(name, master, host, port) }], ..Rebuild::default() });
     };
-    resynced_when(answers, request.name)
-        .map_or_else(Rebuild::refused, |check| Rebuild { resynced_when: Some(check), ..plan })
+    let clone = Rejoin {
+        description: format!("configure the new volume for a replica of {}, in a helper pod", master.pod.name),
+        operation: operations::SEED_CONFIG.with(&[file, host, port, name]),
+        input: master.process(operations::SHOW_CONFIG.with(&[])),
+        port: None,
+        timeout: HELPER_POD_TIMEOUT,
+        why: String::new(),
+        rejoined_when: Vec::new(),
+        after: Vec::new(),
+    };
+    Some(Rebuild { clone: Some(clone), ..Rebuild::default() })
 }
 
 /// Returns the check that a replica has resynced, or the reason why it must not start on an empty volume.
@@ -26,9 +60,6 @@ pub(super) fn resynced_when(answers: &ProbeAnswers<'_>, name: &PodName) -> Resul
         let description =
             "a Redis Cluster node stores its ID on its volume: with an empty one it would not belong to the cluster";
         return Err(no_resync(description));
-    }
-    if probed_pods.iter().any(|probed| probed.name() == name.as_str() && probed.details.sentinel.is_some()) {
-        return Err(no_resync(format!("the sentinel of {name} stores its ID and the other sentinels on its volume")));
     }
     let masters: Vec<&Member> = answers.topology.primaries().collect();
     match masters.as_slice() {

@@ -291,3 +291,18 @@ fn failed_to_write(persistence: &Info<'_>) -> Option<&'static str> {
     let failed = writes.into_iter().find(|(field, _)| persistence.text(field).is_some_and(|status| status != "ok"));
     failed.map(|(_, what)| what)
 }
+
+impl Server {
+    /// Describes the writes that another master lacks. A master that has restarted has a new history, so only its keys can be counted.
+    pub(super) fn unshared(&self, other: &Self) -> Option<String> {
+        let fork = |promoted: &Self, old: &Self| {
+            promoted.previous_history.as_ref().filter(|(id, _)| *id == old.replication_id).map(|(_, next)| *next)
+        };
+        match fork(self, other).or_else(|| fork(other, self)) {
+            Some(next) => {
+                Some(format!("{} of writes", crate::phrase::bytes(self.offset.saturating_add(1).saturating_sub(next))))
+            }
+            None => self.keys.value().map(|keys| format!("up to {}", crate::phrase::count(*keys, "key"))),
+        }
+    }
+}

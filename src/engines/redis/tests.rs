@@ -151,7 +151,7 @@ fn only_a_replica_without_unique_data_may_start_empty() {
     assert_refused("chained", "redis", &REDIS, "redis-2", "cascade: redis-2 has replicas: redis-1");
     assert_refused("split", "redis", &REDIS, "redis-1", "resync: several members are masters");
     assert_refused("healthy", "redis", &REDIS[1..], "redis-2", "resync: no member is known to be the master");
-    assert_refused("healthy", "node", &NODE, "node-2", "resync: the sentinel of node-2");
+    assert_eq!(resync("healthy", "node", &NODE, "node-2"), "node-2 replicates from its master");
     assert_refused("healthy", "shard", &SHARD, "shard-5", "resync: a Redis Cluster node");
 }
 

@@ -49,7 +49,7 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
     let topology = if is_cluster(&probed_pods) {
         cluster::topology(workload, &probed_pods)
     } else {
-        master_and_replicas(workload, &probed_pods)
+        probed_pods.compare_primaries(master_and_replicas(workload, &probed_pods), Server::unshared)
     };
     let title = probed_pods.iter().find_map(|probed| Some(probed.server()?.version.title.to_owned()));
     Topology { version: probed_pods.version(|server| &server.version.number), title, ..topology }

@@ -14,9 +14,10 @@ use crate::analyze::facts::{Row, Safe};
 use crate::analyze::report::Report;
 use crate::analyze::tests::build::{TestCluster, labels, mk_claim, mk_endpoint, mk_node, mk_pod, mk_volume, now};
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, analyze};
+use crate::engine::AcceptedLoss;
 use crate::model::{Allow, Overrides, Snapshot};
 use crate::plan::{Plan, RunId};
-use crate::planner::{AcceptedLoss, Promote, Refusal, ScaleDown, Situation, candidates, judge, promote, scale_down};
+use crate::planner::{Promote, Refusal, ScaleDown, Situation, candidates, judge, promote, scale_down};
 use crate::view::list::{Line, Namespaces};
 use crate::view::{self, Layout, Screen, Width, json, text};
 

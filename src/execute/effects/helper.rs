@@ -6,11 +6,12 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use serde_json::{Value, json};
 
-use super::pod_template::{self, COMMON_FIELDS, configuration_volume, security_context};
-use super::{elements, pick, statefulset};
+use super::fence::Fence;
+use super::pod_template::{self, COMMON_FIELDS, SCHEDULING_FIELDS, configuration_volume, security_context};
+use super::{StageProgress, elements, pick, statefulset};
 use crate::cluster::{Cluster, ClusterError, Stored};
-use crate::model::{HELPER_LABEL, copy_claim_name};
-use crate::plan::{HelperPod, RunId, WorkloadRef};
+use crate::model::{HELPER_LABEL, copy_claim_name, lent_claim_name};
+use crate::plan::{BoundVolume, HelperPod, HelperVolumes, RunId, WorkloadRef};
 
 /// Fields of the pod template that the helper pod needs to reach the primary as a member does.
 const POD_FIELDS: &[&str] = &["dnsConfig", "dnsPolicy", "enableServiceLinks", "hostAliases", "serviceAccountName"];
@@ -49,19 +50,42 @@ pub(in crate::execute) async fn create(
         if let Some(state) = state(&pod).filter(|_| has_operation && pod.label(HELPER_LABEL) == Some(run.0.as_str())) {
             return Ok(state);
         }
-        delete(cluster, workload, &helper.name).await?;
+        cluster.namespaced::<Pod>(&workload.namespace).delete(pod.name(), pod.uid()).await?;
         return Ok(HelperState::Starting("the old helper pod is terminating".to_owned()));
     }
-    for claim in &helper.claims {
-        cluster.namespaced::<PersistentVolumeClaim>(&workload.namespace).get_same(&claim.name, &claim.uid).await?;
+    let fence = Fence { cluster, namespace: &workload.namespace, volumes: helper.volumes.fenced() };
+    if let StageProgress::Waiting(why) = fence.lend(run).await? {
+        return Ok(HelperState::Starting(why));
     }
     let set = statefulset::read(cluster, workload).await?;
+    for claim in first_claims(set.json(), helper) {
+        match cluster.namespaced::<PersistentVolumeClaim>(&workload.namespace).create(&claim).await {
+            // An earlier attempt has created it. No script overwrites a database.
+            Ok(_) | Err(ClusterError::Conflict(_)) => {}
+            Err(error) => return Err(error),
+        }
+    }
     let pod = manifest(set.json(), helper, argv, run).map_err(ClusterError::Malformed)?;
     cluster.namespaced::<Pod>(&workload.namespace).create(&pod).await?;
     Ok(HelperState::Starting("the helper pod is starting".to_owned()))
 }
 
-/// Deletes a helper pod of any run. A missing pod is not an error.
+/// What a helper pod that has succeeded reports to the user, if anything.
+///
+/// # Errors
+/// If it cannot be read.
+pub(in crate::execute) async fn report(
+    cluster: &Cluster,
+    workload: &WorkloadRef,
+    name: &str,
+) -> Result<Option<String>, ClusterError> {
+    let pod = find(cluster, workload, name).await?.filter(|pod| pod.phase() == "Succeeded" && !pod.is_terminating());
+    Ok(pod.and_then(|pod| {
+        Some(pod.json().pointer("/status/containerStatuses/0/state/terminated/message")?.as_str()?.to_owned())
+    }))
+}
+
+/// Deletes a helper pod of any run, and then the temporary PVCs of its `fenced` volumes.
 ///
 /// # Errors
 /// If it cannot be deleted, or the pod is not a helper pod.
@@ -69,9 +93,38 @@ pub(in crate::execute) async fn delete(
     cluster: &Cluster,
     workload: &WorkloadRef,
     name: &str,
-) -> Result<(), ClusterError> {
-    let Some(pod) = find(cluster, workload, name).await? else { return Ok(()) };
-    cluster.namespaced::<Pod>(&workload.namespace).delete(name, pod.uid()).await
+    fenced: &[BoundVolume],
+) -> Result<StageProgress, ClusterError> {
+    if let Some(pod) = find(cluster, workload, name).await? {
+        // It has only volumes that no member uses, so it does not have to wait for a kubelet that is down.
+        let options = if pod.is_terminating() && super::nodes::is_down(cluster, pod.node()).await? {
+            json!({"gracePeriodSeconds": 0})
+        } else {
+            json!({})
+        };
+        cluster.namespaced::<Pod>(&workload.namespace).delete_with(name, pod.uid(), options).await?;
+        if !fenced.is_empty() {
+            return Ok(StageProgress::Waiting(format!("helper pod {name} still exists")));
+        }
+    }
+    Fence { cluster, namespace: &workload.namespace, volumes: fenced }.take_back().await?;
+    Ok(StageProgress::Done)
+}
+
+/// The PVCs of a member that is added, as the StatefulSet controller would create them.
+fn first_claims(set: &Value, helper: &HelperPod) -> Vec<Value> {
+    let claim = |template: &Value| {
+        let mut metadata = Value::Object(pick(&template["metadata"], &["labels", "annotations"]));
+        metadata["name"] = json!(format!("{}-{}", template["metadata"]["name"].as_str()?, helper.member));
+        for (key, value) in set["spec"]["selector"]["matchLabels"].as_object().into_iter().flatten() {
+            metadata["labels"][key] = value.clone();
+        }
+        Some(
+            json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": template["spec"]}),
+        )
+    };
+    let templates = elements(&set["spec"]["volumeClaimTemplates"]).filter(|_| helper.volumes == HelperVolumes::First);
+    templates.filter_map(claim).collect()
 }
 
 /// Reads a helper pod; `None` if there is none.
@@ -97,7 +150,7 @@ fn state(pod: &Stored<Pod>) -> Option<HelperState> {
         "Running" => return Some(HelperState::Running),
         "Succeeded" => return Some(HelperState::Succeeded),
         "" => pod.waiting_reason().unwrap_or("Pending"),
-        phase => pod.waiting_reason().unwrap_or(phase),
+        phase => pod.waiting_reason().or(pod.scheduling_failure()).unwrap_or(phase),
     };
     Some(HelperState::Starting(format!("the helper pod is starting ({reason})")))
 }
@@ -110,7 +163,11 @@ fn manifest(set: &Value, helper: &HelperPod, argv: &[String], run: &RunId) -> Re
     let claimed = elements(&set["spec"]["volumeClaimTemplates"]).filter_map(|template| {
         let name = template["metadata"]["name"].as_str()?;
         let claim = format!("{name}-{}", helper.member);
-        let claim = if helper.on_new_volumes { copy_claim_name(&claim) } else { claim };
+        let claim = match helper.volumes {
+            HelperVolumes::Fenced(_) => lent_claim_name(&claim),
+            HelperVolumes::Replacements => copy_claim_name(&claim),
+            HelperVolumes::First => claim,
+        };
         Some(json!({"name": name, "persistentVolumeClaim": {"claimName": claim}}))
     });
     let has = |volumes: &[Value], named: &Value| volumes.iter().any(|volume| volume["name"] == named["name"]);
@@ -121,19 +178,24 @@ fn manifest(set: &Value, helper: &HelperPod, argv: &[String], run: &RunId) -> Re
     let mut container = Value::Object(pick(server, CONTAINER_FIELDS));
     container["command"] = json!(argv);
     // The member or its placeholder has the requested capacity.
-    if helper.on_new_volumes {
+    if helper.volumes == HelperVolumes::Replacements {
         container["resources"]["requests"] = json!({"cpu": "10m", "memory": "64Mi"});
     }
     container["volumeMounts"] = mounts.map(|mount| pick(mount, MOUNT_FIELDS)).collect();
     container["securityContext"] = security_context(server);
     container["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
-    let mut spec = Value::Object(pick(template, &[COMMON_FIELDS, POD_FIELDS].concat()));
+    let mut spec = Value::Object(pick(
+        template,
+        &[COMMON_FIELDS, POD_FIELDS, if helper.node.is_none() { SCHEDULING_FIELDS } else { &[] }].concat(),
+    ));
     spec["securityContext"] = security_context(template);
     spec["containers"] = json!([container]);
     spec["volumes"] = json!(volumes);
-    spec["nodeName"] = json!(helper.node.name);
+    if let Some(node) = &helper.node {
+        spec["nodeName"] = json!(node);
+        spec["tolerations"] = json!([{"operator": "Exists"}]);
+    }
     spec["restartPolicy"] = json!("Never");
-    spec["tolerations"] = json!([{"operator": "Exists"}]);
     spec["automountServiceAccountToken"] = json!(false);
     Ok(json!({
         "apiVersion": "v1",
@@ -178,11 +240,13 @@ mod tests {
     fn build_manifest(set: &Value) -> Value {
         let operation = Operation { name: String::new(), arguments: Vec::new() };
         let helper = HelperPod {
-            on_new_volumes: false,
             name: "kubectl-stateful-db-0".to_owned(),
             member: "db-0".into(),
-            claims: vec![object_ref("data-db-0")],
-            node: object_ref("n1"),
+            volumes: HelperVolumes::Fenced(vec![BoundVolume {
+                claim: object_ref("data-db-0"),
+                volume: object_ref("pv"),
+            }]),
+            node: Some("n1".into()),
             container: "postgres".into(),
             description: String::new(),
             operation: operation.clone(),
@@ -245,7 +309,7 @@ mod tests {
         assert_eq!(
             pod["spec"]["volumes"],
             json!([
-                {"name": "data", "persistentVolumeClaim": {"claimName": "data-db-0"}},
+                {"name": "data", "persistentVolumeClaim": {"claimName": "kubectl-stateful-fenced-data-db-0"}},
                 {"name": "conf", "configMap": {"name": "conf"}},
             ])
         );

@@ -13,6 +13,7 @@ macro_rules! complete {
     };
 }
 
+pub(super) mod fence;
 pub(super) mod helper;
 pub(super) mod migrate;
 pub(crate) mod network_policies;

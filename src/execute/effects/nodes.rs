@@ -1,11 +1,11 @@
-//! Keeps pods off a node: cordons, taints, and the label of the PVs of a fenced member.
+//! Keeps pods off a node: cordons and taints.
 
-use k8s_openapi::api::core::v1::{Node, PersistentVolume, Taint};
+use k8s_openapi::api::core::v1::{Node, Taint};
 use serde_json::{Value, json};
 
 use super::elements;
 use crate::cluster::{Cluster, ClusterError, RequestMode, Stored};
-use crate::model::{FENCE_LABEL, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, PodName};
+use crate::model::{Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, PodName};
 use crate::plan::ObjectRef;
 
 /// The value that the Kubernetes documentation uses for the out-of-service taint.
@@ -32,18 +32,6 @@ pub(in crate::execute) async fn cordon(
             nodes.patch_unchanged(&found, json!({"spec": {"unschedulable": cordoned.then_some(true)}})).await.map(drop)
         }
     }
-}
-
-/// Adds [`FENCE_LABEL`] to a PV, or removes it.
-pub(in crate::execute) async fn set_fence_label(
-    cluster: &Cluster,
-    volume: &ObjectRef,
-    fenced: bool,
-    mode: RequestMode,
-) -> Result<(), ClusterError> {
-    let (key, value) = FENCE_LABEL;
-    let patch = json!({"metadata": {"uid": volume.uid, "labels": {key: fenced.then_some(value)}}});
-    cluster.cluster_scoped::<PersistentVolume>().with_mode(mode).patch(&volume.name, &patch).await.map(drop)
 }
 
 /// Adds or removes a `NoSchedule` taint.
@@ -111,4 +99,14 @@ pub(in crate::execute) async fn set_out_of_service(
 fn taints_without(node: &Stored<Node>, is_removed: impl Fn(&Taint) -> bool) -> Vec<Value> {
     let taints = node.taints().iter().zip(elements(&node.json()["spec"]["taints"]));
     taints.filter(|(taint, _)| !is_removed(taint)).map(|(_, json)| json.clone()).collect()
+}
+
+/// Whether a pod has a node that is not ready, or deleted. False if the user may not read that.
+pub(super) async fn is_down(cluster: &Cluster, node: Option<&str>) -> Result<bool, ClusterError> {
+    let Some(node) = node else { return Ok(false) };
+    match cluster.cluster_scoped::<Node>().list().await {
+        Ok(all) => Ok(!all.iter().any(|one| one.name() == node && one.is_ready())),
+        Err(ClusterError::Forbidden { .. }) => Ok(false),
+        Err(error) => Err(error),
+    }
 }

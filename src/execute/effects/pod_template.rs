@@ -14,6 +14,10 @@ use crate::plan::WorkloadRef;
 /// The fields that every created pod needs to start like a member.
 pub(super) const COMMON_FIELDS: &[&str] = &["imagePullSecrets", "priorityClassName", "runtimeClassName"];
 
+/// The fields that the scheduler evaluates.
+pub(super) const SCHEDULING_FIELDS: &[&str] =
+    &["affinity", "nodeSelector", "tolerations", "topologySpreadConstraints", "schedulerName"];
+
 /// The fields of the security context of a pod or a container.
 const SECURITY_FIELDS: &[&str] = &[
     "allowPrivilegeEscalation",

@@ -7,7 +7,7 @@ use crate::model::{
     Claim, Code, CopyState, Known, Member, Needs, NodeName, Pod, PodName, Resource, Role, Severity, Verdict,
 };
 use crate::phrase::bytes;
-use crate::plan::{MemberIs, ObjectRef, RequiredReads};
+use crate::plan::{BoundVolume, MemberIs, ObjectRef, RequiredReads};
 use crate::planner::Situation;
 
 pub(super) fn describe(member: &PodName, is: &MemberIs) -> String {
@@ -18,6 +18,7 @@ pub(super) fn describe(member: &PodName, is: &MemberIs) -> String {
         MemberIs::NotScheduled { .. } => format!("no new pod of {member} is scheduled"),
         MemberIs::ScheduledOn { to, .. } => format!("{member} is scheduled on {}", node_or_any(to)),
         MemberIs::RunningOn { to, .. } => format!("{member} is ready on {}", node_or_any(to)),
+        MemberIs::Fenced(_) => format!("{member} is fenced"),
         MemberIs::InSync => format!("{member} is in sync"),
         MemberIs::Rejoined => format!("{member} is in its cluster and in sync"),
         MemberIs::WithoutClients => format!("{member} has no clients, or does not respond"),
@@ -28,6 +29,7 @@ pub(super) fn reads(is: &MemberIs) -> RequiredReads {
     let pods = RequiredReads { pods: true, ..RequiredReads::default() };
     match is {
         MemberIs::NotScheduled { .. } => pods,
+        MemberIs::Fenced(_) => RequiredReads { claims: true, volumes: true, ..RequiredReads::default() },
         MemberIs::Evicted { .. } => RequiredReads { nodes: true, ..pods },
         MemberIs::ScheduledOn { .. } | MemberIs::RunningOn { .. } => RequiredReads { claims: true, ..pods },
         MemberIs::InSync | MemberIs::Rejoined | MemberIs::WithoutClients => RequiredReads { members: true, ..pods },
@@ -40,6 +42,7 @@ pub(super) fn judge(situation: &Situation<'_>, member: &PodName, is: &MemberIs) 
         MemberIs::NotScheduled { terminating } => is_not_scheduled(situation, member, terminating.as_ref()),
         MemberIs::ScheduledOn { to, claims } => is_scheduled_on(situation, member, to.as_ref(), claims),
         MemberIs::RunningOn { to, claims } => runs_on(situation, member, to.as_ref(), claims),
+        MemberIs::Fenced(volumes) => is_fenced(situation, member, volumes),
         MemberIs::InSync => is_in_sync(situation, member),
         MemberIs::Rejoined => has_rejoined(situation, member),
         MemberIs::WithoutClients => has_no_clients(situation, member),
@@ -55,7 +58,22 @@ fn is_evicted(situation: &Situation<'_>, name: &PodName, node: &NodeName, stoppe
     })
 }
 
-/// Whether a member is fenced. A pod that tolerates all taints could still be scheduled, and would break this.
+fn is_fenced(situation: &Situation<'_>, member: &PodName, volumes: &[BoundVolume]) -> Verdict {
+    let snapshot = situation.snapshot;
+    let judge = |BoundVolume { claim, volume }: &BoundVolume| match (
+        snapshot.claim(&claim.uid),
+        snapshot.volume(&volume.uid),
+    ) {
+        (Known::Unknown(why), _) | (_, Known::Unknown(why)) => Verdict::unknown(why),
+        (Known::Value(None), _) => Verdict::broken(format!("pvc/{} was deleted: {member} may start empty", claim.name)),
+        (_, Known::Value(Some(found))) if !found.is_fenced() => {
+            Verdict::broken(format!("another user has bound pv/{} again: {member} may start as a primary", volume.name))
+        }
+        (_, Known::Value(_)) => Verdict::Holds,
+    };
+    volumes.iter().map(judge).fold(Verdict::Holds, Verdict::and)
+}
+
 fn is_not_scheduled(situation: &Situation<'_>, member: &PodName, terminating: Option<&ObjectRef>) -> Verdict {
     let is_old_pod = |pod: &Pod| terminating.is_some_and(|pod_ref| pod_ref.uid == pod.meta.uid);
     judge_deleted(situation.snapshot.found(Resource::Pods, situation.pod(member)), |pod| match &pod.node {

@@ -9,7 +9,6 @@ pub(super) fn describe(ObjectRef { name, .. }: &ObjectRef, is: &NodeIs) -> Strin
     let state = match is {
         NodeIs::Cordoned(true) => "is cordoned",
         NodeIs::Cordoned(false) => "is not cordoned",
-        NodeIs::Ready => "is Ready",
         NodeIs::Stable => "has been Ready for a minute",
         NodeIs::SilentSince(_) => "sends no heartbeats",
         NodeIs::OutOfService(true) => "has the out-of-service taint",
@@ -33,9 +32,6 @@ pub(super) fn judge(situation: &Situation<'_>, node: &ObjectRef, is: &NodeIs) ->
         NodeIs::OutOfService(_) => {
             judge_existing(situation, node, |found| differs(NodeIs::OutOfService(found.is_out_of_service())))
         }
-        NodeIs::Ready => judge_existing(situation, node, |found| {
-            (!found.is_ready()).then(|| format!("node/{} is NotReady", node.name))
-        }),
         NodeIs::Stable => Verdict::from_iter(check_node_stable(situation, &node.uid)),
         NodeIs::SilentSince(since) => is_unreachable(situation, node, *since),
     }

@@ -14,7 +14,15 @@ pub(super) fn objections(
     member: &MemberVolumes<'_>,
     volume: &MemberVolume<'_>,
 ) -> Vec<Objection> {
-    let mut objections = check_bound(volume);
+    let mut objections = match (volume.volume.is_fenced(), member.is_absent) {
+        (true, true) if volume.claim.meta.deleting.is_some() => {
+            let (pod, force) = (&member.row.pod, situation.force_deletion(&member.row.pod));
+            vec![Rule::Claim.permanent(format!("pvc/{} is terminating", volume.claim.meta.name)).hint(format!("its PV is kept; `{force}` gives {pod} an empty one, and `status` then shows whether it has joined, or is a second primary"))]
+        }
+        (true, true) => Vec::new(),
+        (true, false) => vec![Rule::Fence.permanent(format!("{} is a fenced former primary", member.row.pod))],
+        (false, _) => check_bound(volume),
+    };
     if volume.is_replaced {
         objections.extend(check_copyable(situation, volume));
         objections.extend(check_class(situation, member, volume));
@@ -95,7 +103,11 @@ fn check_class(situation: &Situation<'_>, member: &MemberVolumes<'_>, volume: &M
         };
         let names: Vec<&String> = classes.iter().map(|class| &class.meta.name).collect();
         let objection = Rule::Class.permanent(measured);
-        return Some(objection.hint(format!("the classes are {}", list(&names))));
+        return Some(if names.is_empty() {
+            objection
+        } else {
+            objection.hint(format!("the classes are {}", list(&names)))
+        });
     };
     let measured = format!("StorageClass {} has volumeBindingMode Immediate", class.meta.name);
     let rule = "the new volume must be provisioned on the node of its pod (WaitForFirstConsumer)";

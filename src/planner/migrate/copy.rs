@@ -84,7 +84,7 @@ pub(super) fn build_relocation(
             template: volume.template.to_owned(),
             claim: ObjectRef::of(&volume.claim.meta),
             volume: ObjectRef::of(&volume.volume.meta),
-            policy: volume.volume.reclaim_policy.clone(),
+            policy: volume.volume.own_reclaim_policy().to_owned(),
             bytes,
             new,
         }
@@ -107,6 +107,7 @@ pub(super) fn build_relocation(
         empty,
         gated: member.needs_gate(),
         may_have_diverged: empty && !is_redundant(situation, &member.row.pod),
+        was_fenced: situation.is_fenced(&member.row.pod),
         sources: sources.map(|claim| ObjectRef::of(&claim.meta)).collect(),
     }
 }
@@ -160,7 +161,7 @@ fn phases(
     let exists =
         Check::Set(SetHas::MinReplicas(member.row.ordinal.saturating_sub(situation.workload.first_ordinal) + 1));
     let mut swap = stopped.with([Step { requires: vec![exists], ..swap_step(situation, relocation, limit) }]);
-    let finish = kubectl("stateful migrate {} --finish -n {}", &[pod, situation.namespace()]);
+    let finish = situation.cleanup_command();
     swap.undo.notes.push(format!("a volume that {pod} may have used is retained until `{finish}`"));
 
     let unblock = step(Stage::UnblockNode, "the taint is temporary", API_STAGE_TIMEOUT);
@@ -203,7 +204,7 @@ pub(super) fn undo_by(stage: Stage, relocation: &Relocation) -> Undo {
     Undo::by(relocate(stage, relocation), AppliedWhen::Idempotent, Vec::new())
 }
 
-fn relocate(stage: Stage, relocation: &Relocation) -> Effect {
+pub(super) fn relocate(stage: Stage, relocation: &Relocation) -> Effect {
     Effect::Relocate { stage, relocation: Box::new(relocation.clone()) }
 }
 
@@ -277,7 +278,7 @@ fn claim_refs(relocation: &Relocation) -> Vec<ObjectRef> {
 }
 
 fn retained_notes(situation: &Situation<'_>, relocation: &Relocation) -> Vec<String> {
-    let (source, pod_name) = (&relocation.source.node.name, &relocation.member);
+    let source = &relocation.source.node.name;
     let place = if relocation.gated { String::new() } else { format!(" on {source}") };
     let copied = relocation.claims.iter().map(|one| {
         let new = one
@@ -290,7 +291,7 @@ fn retained_notes(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Str
             one.claim.name,
             bytes(one.bytes),
             one.volume.name,
-            kubectl("stateful migrate {} --finish -n {}", &[&pod_name, &situation.workload.meta.namespace])
+            situation.cleanup_command()
         )
     });
     copied.collect()

@@ -2,8 +2,9 @@
 //! while it is down. Volumes that other nodes can use are reattached.
 
 mod claims;
+mod cleanup;
 mod copy;
-mod finish;
+
 mod fit;
 mod maintenance;
 mod objections;
@@ -28,8 +29,8 @@ use crate::plan::{
     AppliedWhen, Check, Confirmation, CopyOptions, Effect, Goal, MemberIs, NodeIs, ObjectRef, OnFailure, Outage, Phase,
     Plan, RolesHave, RunId, SafeTo, SetHas, Step, Timeout, Undo, UndoRules, VolumeChange, VolumeChoice, When,
 };
-pub(super) use finish::check_node_stable;
-pub use finish::finish;
+pub(super) use cleanup::check_node_stable;
+pub use cleanup::{Cleanup, cleanup, members_with_leftovers};
 use maintenance::{MaintenanceSteps, all_healthy};
 use objections::MoveKind;
 pub(super) use objections::recheck;
@@ -125,9 +126,9 @@ pub fn migrate(
             reattach::plan_reattach(situation, &member, requested_node, request)
         }
     };
-    if !confirmations.is_empty() && !request.interactive {
-        let rule = "the node must be off: a pod that still runs would write to a detached volume";
-        let unconfirmed = node_off_unconfirmed(&member.node.meta.name, pod_name.as_str(), rule);
+    if let Some(off) = confirmations.first().filter(|_| !request.interactive) {
+        let rule = "the node must be off: a pod that still runs there would keep its clients and its volumes";
+        let unconfirmed = node_off_unconfirmed(&off.word, pod_name.as_str(), rule);
         accepted.extend(request.overrides.accept([unconfirmed]).map_err(refused)?);
     }
     let goal = Goal::Migrate { pod: pod_name.clone(), from: member.node.name(), to, empty: is_rebuild };

@@ -27,7 +27,7 @@ impl MoveKind {
         Self {
             is_rebuild,
             is_demoted_first: false,
-            node_off: !member.node.is_ready() && (is_rebuild || member.reattaches_all()),
+            node_off: member.is_absent || !member.node.is_ready() && !is_rebuild && member.reattaches_all(),
         }
     }
 }
@@ -58,7 +58,7 @@ pub(super) fn objections(
         objections.extend(rebuild::objections(situation, member));
     }
     if move_kind.node_off {
-        objections.extend(unreachable::objections(situation, member));
+        objections.extend(unreachable::objections(situation, member).into_iter().filter(|_| !member.is_absent));
     } else {
         objections.extend((!member.node.is_ready()).then(|| target::source_not_ready(member)));
         objections.extend(check_ready(member).filter(|_| !move_kind.is_rebuild));
@@ -218,7 +218,7 @@ fn switchover_hint(situation: &Situation<'_>, primary: &PodName) -> String {
 fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>, move_kind: MoveKind) -> Vec<Objection> {
     let how = match (move_kind.is_rebuild, move_kind.node_off) {
         // Nothing is stopped, and the old volumes are not used again.
-        (true, true) => return Vec::new(),
+        (true, true) => return lower_ordinals(situation, member),
         (true, false) => Disruption::Rebuild,
         (false, true) => Disruption::MoveOffDeadNode,
         (false, false) => Disruption::Move,
@@ -227,4 +227,11 @@ fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>, mov
         if one.rule == Rule::Primary { one.hint(switchover_hint(situation, &member.row.pod)) } else { one }
     };
     may_stop(situation, member.row, how, move_kind.is_demoted_first).into_iter().map(with_hint).collect()
+}
+
+/// With `OrderedReady`, a member gets no new pod while a lower ordinal is down.
+fn lower_ordinals(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
+    let mut found = may_stop(situation, member.row, Disruption::Rebuild, false);
+    found.retain(|one| one.rule == Rule::LowerOrdinals);
+    found
 }

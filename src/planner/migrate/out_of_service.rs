@@ -67,7 +67,7 @@ pub(super) fn plan_out_of_service(
 }
 
 /// Adds the out-of-service taint, if the node has sent no heartbeat since the plan was made.
-pub(super) fn add_taint_phase(situation: &Situation<'_>, member: &MemberVolumes<'_>, to: Option<NodeName>) -> Phase {
+fn add_taint_phase(situation: &Situation<'_>, member: &MemberVolumes<'_>, to: Option<NodeName>) -> Phase {
     let (node, pod_name) = (ObjectRef::of(&member.node.meta), member.row.pod.clone());
     let check = |tainted| Check::Node(node.clone(), NodeIs::OutOfService(tainted));
     let effect = |tainted| Effect::OutOfService { node: node.clone(), tainted, member: pod_name.clone() };
@@ -90,8 +90,8 @@ pub(super) fn add_taint_phase(situation: &Situation<'_>, member: &MemberVolumes<
 }
 
 /// Notes on the side effects of the taint, and on how to remove it.
-pub(super) fn taint_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<String> {
-    let (source, pod_name) = (&member.node.meta.name, &member.row.pod);
+fn taint_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<String> {
+    let source = &member.node.meta.name;
     let mut notes = Vec::new();
     if let Some(since) = unreachable::last_heartbeat(situation, member.node) {
         let seconds = unreachable::unreachable_seconds(situation, since);
@@ -119,7 +119,7 @@ pub(super) fn taint_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>)
     }));
     notes.push(format!(
         "{source} keeps the taint, and no pod starts there: when it is back, remove the taint with `{}`",
-        kubectl("stateful migrate {} --finish -n {}", &[&pod_name, &situation.workload.meta.namespace])
+        situation.cleanup_command()
     ));
     notes
 }
@@ -143,7 +143,7 @@ fn second_primary_note(situation: &Situation<'_>, member: &MemberVolumes<'_>) ->
 }
 
 /// The current primary, if the role of the member is unknown.
-pub(super) fn current_primary<'s>(situation: &'s Situation<'_>, member: &MemberVolumes<'_>) -> Option<&'s PodName> {
+fn current_primary<'s>(situation: &'s Situation<'_>, member: &MemberVolumes<'_>) -> Option<&'s PodName> {
     let primary = situation.topology.primaries().find(|one| one.pod != member.row.pod)?;
     member.row.role.value().is_none().then_some(&primary.pod)
 }

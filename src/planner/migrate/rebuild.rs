@@ -1,44 +1,36 @@
 //! Plans a rebuild: the member starts with empty volumes on its own node or another one, and resyncs from the other members.
 
 use super::copy::{
-    API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, guard_sources, stage_step, undo_by,
+    API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, guard_sources, relocate, stage_step,
+    undo_by,
 };
-use super::out_of_service::{add_taint_phase, current_primary, taint_notes};
 use super::{
-    MemberVolumes, Migrate, MoveSteps, downtime_phase, evict, eviction_phase, restart_notes, stays_cordoned_note,
+    MemberVolume, MemberVolumes, Migrate, MoveSteps, downtime_phase, evict, eviction_phase, restart_notes,
+    stays_cordoned_note,
 };
 use crate::analyze::facts::PodState;
 use crate::analyze::find_diverged;
-use crate::engine::{Rebuild, RebuildRequest, Rejoin};
+use crate::engine::Rebuild;
 use crate::model::{
-    Claim, Code, Finding, Known, Needs, Node, Objection, ObjectionKind, PodName, Role, Rule, Severity, Verdict,
+    Claim, Code, Finding, Known, Needs, Node, NodeName, Objection, ObjectionKind, PodName, Role, Rule, Severity,
+    Verdict,
 };
 use crate::phrase::{kubectl, list};
 use crate::plan::{
-    Check, Effect, HelperPod, MemberIs, Outage, Phase, PodIs, Relocation, RolesHave, SafeTo, SetHas, Stage, Step,
-    Timeout, Undo, VolumeIs,
+    AppliedWhen, Check, Effect, HelperVolumes, MemberIs, ObjectRef, Outage, Phase, PodIs, Relocation, Reversal,
+    RolesHave, SafeTo, SetHas, Stage, Step, Timeout, Undo, UndoRules, VolumeIs, When,
 };
 use crate::planner::objections::node_off_confirmation;
-use crate::planner::promote::{clients, member_server};
+use crate::planner::promote::{clients, failover};
 use crate::planner::scale::objections;
 use crate::planner::{Situation, helper};
 
-/// Timeout for the pod garbage collector to delete the pods of a node with the out-of-service taint, in seconds.
-const POD_GC_SECONDS: u64 = 120;
-
 const HAS_COPY: &str = "another member must have a complete copy of the data";
-
-fn engine_part(situation: &Situation<'_>, name: &PodName) -> Rebuild {
-    let servers: Vec<_> =
-        situation.database.rows.iter().filter_map(|row| member_server(situation, &row.pod).ok()).collect();
-    let request = RebuildRequest { workload: situation.workload, name, servers: &servers };
-    situation.with_answers(|answers| situation.engine.rebuild(answers, &request))
-}
 
 /// Reasons not to start a member with empty volumes.
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
     let name = &member.row.pod;
-    let mut objections = Vec::from_iter(engine_part(situation, name).objection);
+    let mut objections = Vec::from_iter(helper::plan_fill(situation, name).objection);
     if objections.iter().any(|one| !one.can_be_overridden()) {
         return objections;
     }
@@ -112,42 +104,42 @@ pub(super) fn source_claims<'s>(situation: &'s Situation<'_>, name: &'s PodName)
         .filter_map(move |(_, name)| claims().find(|claim| claim.name() == *name))
 }
 
-/// Refuses if the member is known to have data that the others lack, or has been there before them.
+/// Refuses if the primary may have started empty, so that the member has the data of the database.
 fn check_own_data(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Objection> {
     let (name, topology) = (&member.row.pod, &situation.topology);
-    let errant = topology.finding_about(name, Code::ErrantTransactions).map(Finding::message);
-    let diverged = find_diverged(topology).into_iter().find(|(member, _)| member.pod == *name);
     let is_replicating = topology.member(name).is_some_and(|one| one.receiving == Some(Known::Value(true)));
-    let older = member.volumes.iter().find(|one| !is_replicating && one.claim.predates(source_claims(situation, name)));
-    let is_alone =
-        !topology.is_peer_cluster() && topology.members.iter().all(|one| one.receiving != Some(Known::Value(true)));
-    let why = errant
-        .or_else(|| diverged.map(|(_, how)| format!("{name} {how}")))
-        .or_else(|| {
-            topology.has_several_clusters().then(|| "the members have the data of different clusters".to_owned())
-        })
-        .or_else(|| older.map(|one| objections::older_claim(&one.claim.name())))
+    let is_older = |one: &&MemberVolume<'_>| match one.volume.phase_since.filter(|_| one.volume.is_fenced()) {
+        Some(fenced) => source_claims(situation, name).any(|source| source.meta.created > Some(fenced)),
+        None => !is_replicating && one.claim.predates(source_claims(situation, name)),
+    };
+    let is_alone = !topology.is_peer_cluster()
+        && !member.is_absent
+        && topology.members.iter().all(|one| one.receiving != Some(Known::Value(true)));
+    let why = (topology.has_several_clusters().then(|| "the members have the data of different clusters".to_owned()))
+        .or_else(|| member.volumes.iter().find(is_older).map(|one| objections::older_claim(&one.claim.name())))
         .or_else(|| {
             is_alone.then(|| "no member replicates from the primary, which may have started empty".to_owned())
         })?;
-    let hint = format!("data that only {name} has stays on its old volume, until --finish");
+    let hint = format!("data that only {name} has stays on its old volume, until `cleanup`");
     Some(Rule::Diverged.permanent(why).limit(HAS_COPY).hint(hint))
+}
+
+/// The data that only a member is known to have.
+fn unreplicated_data(situation: &Situation<'_>, name: &PodName) -> Option<String> {
+    let errant = situation.topology.finding_about(name, Code::ErrantTransactions).map(Finding::message);
+    let diverged = find_diverged(&situation.topology).into_iter().find(|(member, _)| member.pod == *name);
+    errant.or_else(|| diverged.map(|(_, how)| format!("{name} {how}")))
 }
 
 /// Whether a member is known to have only data of the others. One that is down or disconnected cannot be compared.
 pub(super) fn is_redundant(situation: &Situation<'_>, name: &PodName) -> bool {
     crate::planner::checks::has_rejoined(situation, name) == Verdict::Holds
-}
-
-/// Fills the new volumes while the member still has its old ones, so that a failure does not affect it.
-fn clone_steps(relocation: &Relocation, clone: &Rejoin) -> [Step; 2] {
-    let pod = helper::pod(&relocation.member, &relocation.target.node, &relocation.container, clone);
-    let delete = helper::delete_step(&relocation.member);
-    let undo = Undo::by(delete.effect.clone(), delete.applied_when.clone(), delete.ensures.clone());
-    [helper::run_step(HelperPod { on_new_volumes: true, ..pod }, undo, clone.timeout), delete]
+        && unreplicated_data(situation, name).is_none()
 }
 
 /// Plans the rebuild of a member. `may_change_role` is whether the user has accepted that it restarts with another role.
+///
+/// The new volumes are filled while the member still has its old ones, so that a failure does not affect it.
 pub(super) fn plan_rebuild(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
@@ -156,168 +148,203 @@ pub(super) fn plan_rebuild(
     may_change_role: bool,
 ) -> MoveSteps {
     let relocation = &build_relocation(situation, member, target, request);
-    let (pod, node_off) = (&relocation.member, !member.node.is_ready());
-    let adds_taint = node_off && !member.node.is_out_of_service();
-    let Rebuild { objection: _, before, clone, resynced_when } = engine_part(situation, pod);
-    let mut prepare = vec![
+    let (pod, fill) = (&relocation.member, helper::plan_fill(situation, &relocation.member));
+
+    // A rejoin that has failed leaves its helper pod.
+    let mut prepare =
+        Vec::from_iter(relocation.was_fenced.then(|| helper::delete_step(pod, &situation.bound_volumes(pod))));
+    prepare.extend([
         stage_step(Stage::Protect, relocation, undo_by(Stage::Unprotect, relocation), API_STAGE_TIMEOUT),
         stage_step(Stage::Prepare, relocation, undo_by(Stage::Discard, relocation), PREPARE_TIMEOUT),
-    ];
-    prepare.extend(before.into_iter().chain(clone.iter().flat_map(|clone| clone_steps(relocation, clone))));
-    let (reserve, swap) =
-        (reserve_step(situation, member, relocation), swap_step(situation, relocation, resynced_when.clone()));
-    let mut after = Vec::new();
-    // If the node is off, the member is already down: the rebuild adds no downtime.
-    let (mut stop, mut swap) = if node_off {
-        let taint = adds_taint.then(|| add_taint_phase(situation, member, Some(target.name())));
-        (taint.into_iter().chain([Phase::of([reserve])]).collect(), Phase::of([swap]))
+    ]);
+    prepare.extend(fill.before.clone());
+    let volumes = (HelperVolumes::Replacements, Some(target.name()));
+    prepare.extend(
+        fill.clone.iter().flat_map(|clone| helper::steps((pod, &relocation.container), volumes.clone(), clone)),
+    );
+
+    let replace = if member.is_absent {
+        replace_absent(situation, relocation)
     } else {
-        // An undo does not wait for replication, which may be broken on the old volumes.
-        let waits = member.row.state == PodState::Ready && !relocation.may_have_diverged;
-        let ready = waits.then_some(Check::Set(SetHas::ReadyPods(situation.workload.replicas)));
-        prepare.extend(block_node_steps(relocation, Vec::from_iter(ready)));
-        after.push(stage_step(Stage::UnblockNode, relocation, no_undo("the taint is temporary"), API_STAGE_TIMEOUT));
-        let undo_note = "the StatefulSet recreates the pod once the node is schedulable";
-        let evict = evict(situation, member, Some(target.name()), request, undo_note);
-        let swap = Phase { outage: Some(Outage::Down), ..Phase::of([swap]) };
-        (vec![eviction_phase(situation, member, evict), downtime_phase([reserve])], swap)
+        replace_running(situation, member, relocation, request, (&fill, may_change_role))
     };
-    guard_sources(&mut stop[0].undo, relocation);
+    let unblock = (!member.is_absent)
+        .then(|| stage_step(Stage::UnblockNode, relocation, no_undo("the taint is temporary"), API_STAGE_TIMEOUT));
+    let resync = Phase::of(unblock.into_iter().chain(resync_steps(relocation, &fill)));
+
+    let replicas = Check::Set(SetHas::Replicas(situation.workload.replicas));
+    let until_swapped =
+        std::iter::once(Phase::of(prepare)).chain(replace).map(|phase| phase.holding([replicas.clone()]));
+    // The failover has asked already.
+    let silent = situation.node_of(pod).filter(|node| situation.is_silent(node) && !relocation.was_fenced);
+    // The scheduler places a member whose volumes other nodes can mount.
+    let is_local = member.volumes.iter().any(|one| situation.pinned_node(one.volume).is_some());
+    let to = relocation.required_node().or_else(|| is_local.then(|| target.name()));
+    MoveSteps {
+        summary: summary(member, to.as_ref(), fill.clone.is_some()),
+        to,
+        retained_notes: vec![retained_note(situation, relocation, member.is_absent)],
+        notes: notes(situation, member, relocation, &fill),
+        confirmations: Vec::from_iter(silent.map(|node| node_off_confirmation(node.as_str()))),
+        max_downtime: None,
+        phases: until_swapped.chain([resync]).collect(),
+    }
+}
+
+/// Stops a member whose kubelet takes part, and swaps its volumes. This can be undone as long as the old volumes exist.
+fn replace_running(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    relocation: &Relocation,
+    request: &Migrate,
+    (fill, may_change_role): (&Rebuild, bool),
+) -> Vec<Phase> {
+    let pod = &relocation.member;
+    // An undo does not wait for replication, which may be broken on the old volumes.
+    let waits = member.row.state == PodState::Ready && !relocation.may_have_diverged;
+    let ready = waits.then_some(Check::Set(SetHas::ReadyPods(situation.workload.replicas)));
+    let block = Phase::of(block_node_steps(relocation, Vec::from_iter(ready)));
+
+    let undo_note = "the StatefulSet recreates the pod once the node is schedulable";
+    let evict = evict(situation, member, Some(NodeName(relocation.target.node.name.clone())), request, undo_note);
+    let mut eviction = eviction_phase(situation, member, evict);
+    guard_sources(&mut eviction.undo, relocation);
+    // The eviction stops the current pod, which may be newer than the plan.
+    let reserve = reserve_step(situation, relocation, MemberIs::Evicted { node: member.node.name(), stopped: true });
+
+    let mut swap = swap_step(situation, relocation, undo_by(Stage::SwapBack, relocation));
+    swap.ensures.push(runs_on_new_volumes(relocation));
+    swap.ensures.extend(fill.resynced_when.clone().filter(|_| fill.after.is_empty()));
+    let mut swap = Phase { outage: Some(Outage::Down), ..Phase::of([swap]) };
     let old_volumes = relocation.claims.iter().map(|one| Check::Volume(one.volume.clone(), VolumeIs::Reachable));
     swap.undo.requires_if_finished.extend(old_volumes);
-    if node_off || relocation.may_have_diverged || may_change_role {
+    if relocation.may_have_diverged || may_change_role {
         let why = format!(
             "{pod} was no working replica when it was rebuilt: on its old volume, it may start as a second primary"
         );
         swap.undo.risks.push((Rule::OldRole, why));
     }
-    after.extend(resync_steps(relocation, clone.as_ref(), resynced_when.is_none()));
-    let until_swapped = std::iter::once(Phase::of(prepare)).chain(stop).chain([swap]);
-    let replicas = Check::Set(SetHas::Replicas(situation.workload.replicas));
-    MoveSteps {
-        to: Some(target.name()),
-        summary: summary(member, target, node_off, clone.is_some()),
-        retained_notes: vec![retained_note(situation, relocation)],
-        notes: notes(situation, member, relocation, adds_taint, clone.is_some()),
-        confirmations: if adds_taint { vec![node_off_confirmation(&member.node.meta.name)] } else { Vec::new() },
-        max_downtime: None,
-        phases: until_swapped.map(|phase| phase.holding([replicas.clone()])).chain([Phase::of(after)]).collect(),
-    }
+    vec![block, eviction, downtime_phase([reserve]), swap]
 }
 
-/// The steps once the member runs on its new volumes. `waits` if the swap has not waited for the resync.
-fn resync_steps(relocation: &Relocation, clone: Option<&Rejoin>, waits: bool) -> Vec<Step> {
-    let mut steps = Vec::new();
-    if waits {
-        let wait = Effect::Wait { description: format!("wait for {} to be in sync", relocation.member) };
-        let rejoined = Check::Member(relocation.member.clone(), MemberIs::Rejoined);
-        let ensures = clone.iter().flat_map(|clone| clone.rejoined_when.clone()).chain([rejoined]).collect();
-        steps.push(Step { ensures, ..Step::idempotent(wait, no_undo("it changes nothing"), Rebuild::TIMEOUT) });
-    }
-    steps.extend(clone.iter().flat_map(|clone| clone.after.clone()));
+/// Swaps the volumes of a member that is down already. The fence keeps it from starting on the old ones, whatever becomes of its node.
+fn replace_absent(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Phase> {
+    let (pod, volumes) = (&relocation.member, situation.bound_volumes(&relocation.member));
+    let fence = (!relocation.was_fenced).then(|| failover::set_fence(pod, &volumes, true));
+    let delete = situation.pod(pod).filter(|found| found.node.is_some()).map(|found| {
+        let (pod, undo) = (ObjectRef::of(&found.meta), no_undo("the StatefulSet recreates the pod"));
+        let deleted = Check::Pod(pod.clone(), PodIs::Deleted);
+        let step = Step::observed(Effect::DeletePod { pod, grace_seconds: 0 }, deleted, undo, API_STAGE_TIMEOUT);
+        Step { when: When::UnlessApplied, ..step }
+    });
+    let reserve = reserve_step(situation, relocation, MemberIs::NotScheduled { terminating: None });
+    let mut stop: Vec<Step> = fence.into_iter().chain(delete).chain([reserve]).collect();
+    stop[0].requires.push(has_other_copy(situation, pod));
+
+    let why = format!("{pod} may have been a primary, so it does not return to its old volumes");
+    let by = Reversal {
+        effect: relocate(Stage::SwapBack, relocation),
+        applied_when: AppliedWhen::Idempotent,
+        ensures: Vec::new(),
+    };
+    let mut swap = swap_step(situation, relocation, Undo::PointOfNoReturn { by: Box::new(by), why });
+    let claims: Vec<_> = volumes.into_iter().map(|one| one.claim).collect();
+    swap.ensures.push(Check::Member(pod.clone(), MemberIs::ScheduledOn { to: None, claims: claims.clone() }));
+    let undo = UndoRules { requires: vec![Check::ClaimsKept(claims)], ..UndoRules::default() };
+    vec![Phase::of(stop), Phase { undo, ..Phase::of([swap]) }]
+}
+
+/// The steps once the member has its new volumes.
+fn resync_steps(relocation: &Relocation, fill: &Rebuild) -> Vec<Step> {
+    let running = runs_on_new_volumes(relocation);
+    let started: Vec<Check> =
+        [running].into_iter().chain(fill.clone.iter().flat_map(|clone| clone.rejoined_when.clone())).collect();
+    let mut steps = helper::once(started.clone(), fill.after.clone());
+    let wait = Effect::Wait { description: format!("wait for {} to be in sync", relocation.member) };
+    let in_sync =
+        fill.resynced_when.clone().unwrap_or_else(|| Check::Member(relocation.member.clone(), MemberIs::Rejoined));
+    let ensures = started.into_iter().chain([in_sync]).collect();
+    steps.push(Step { ensures, ..Step::idempotent(wait, no_undo("it changes nothing"), Rebuild::TIMEOUT) });
     // Only now: if the source has lost its data, the old volume is safest while no member runs on it.
     let finalize = stage_step(Stage::Finalize, relocation, no_undo("the old volume is kept"), API_STAGE_TIMEOUT);
     steps.push(Step { requires: vec![Check::ClaimsKept(relocation.sources.clone())], ..finalize });
     steps
 }
 
-fn summary(member: &MemberVolumes<'_>, target: &Node, node_off: bool, is_cloned: bool) -> String {
-    let start = if is_cloned { "with a clone" } else { "empty" };
-    let (source, pod_name, target) = (&member.node.meta.name, &member.row.pod, &target.meta.name);
-    if node_off {
-        return format!(
-            "{pod_name} is down because {source} is down; it starts {start} on {target} and resyncs from the other \
-             members; its old volumes are kept"
-        );
-    }
-    format!("only {pod_name} goes down: it stops, starts {start} on {target}, and resyncs from the other members")
-}
-
-/// Reserves the target node for the member, once its pod is deleted.
-fn reserve_step(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Relocation) -> Step {
-    let timeout = Timeout::seconds(situation.pod_stop_seconds() + POD_GC_SECONDS);
-    let mut step =
-        stage_step(Stage::Reserve, relocation, no_undo("the undo of an earlier step deletes the new volumes"), timeout);
-    let (pod, name) = (member.pod.clone(), relocation.member.clone());
-    step.requires = if member.node.is_ready() {
-        // The eviction stops the current pod, which may be newer than the plan.
-        vec![Check::Member(name, MemberIs::Evicted { node: member.node.name(), stopped: true })]
-    } else {
-        vec![
-            Check::Pod(pod.clone(), PodIs::Deleted),
-            Check::Member(name, MemberIs::NotScheduled { terminating: Some(pod) }),
-        ]
-    };
-    step.requires.push(Check::Set(SetHas::Replicas(situation.workload.replicas)));
-    step
-}
-
-/// Binds the PVCs to the empty volumes, and waits for the resync. This can be undone as long as the old volumes exist.
-fn swap_step(situation: &Situation<'_>, relocation: &Relocation, resynced_when: Option<Check>) -> Step {
-    let mut step = stage_step(Stage::Swap, relocation, undo_by(Stage::SwapBack, relocation), Rebuild::TIMEOUT);
-    step.requires = relocation.claims.iter().map(|one| Check::Volume(one.volume.clone(), VolumeIs::Kept)).collect();
-    let pod = relocation.member.clone();
-    step.requires.push(if situation.topology.is_peer_cluster() {
-        Check::Safe(SafeTo::Empty(pod))
-    } else {
-        Check::Roles(RolesHave::PrimaryOtherThan(pod))
-    });
-    step.requires.push(Check::Set(SetHas::Replicas(situation.workload.replicas)));
+fn runs_on_new_volumes(relocation: &Relocation) -> Check {
     let claims = relocation.claims.iter().map(|one| one.claim.clone()).collect();
-    step.ensures
-        .push(Check::Member(relocation.member.clone(), MemberIs::RunningOn { to: relocation.required_node(), claims }));
-    step.ensures.extend(resynced_when);
-    step
+    Check::Member(relocation.member.clone(), MemberIs::RunningOn { to: relocation.required_node(), claims })
+}
+
+fn has_other_copy(situation: &Situation<'_>, pod: &PodName) -> Check {
+    if situation.topology.is_peer_cluster() {
+        Check::Safe(SafeTo::Empty(pod.clone()))
+    } else {
+        Check::Roles(RolesHave::PrimaryOtherThan(pod.clone()))
+    }
+}
+
+fn summary(member: &MemberVolumes<'_>, node: Option<&NodeName>, is_cloned: bool) -> String {
+    let (pod, start) = (&member.row.pod, if is_cloned { "as a replica" } else { "empty" });
+    let down = if member.is_absent { format!("{pod} is down: it") } else { format!("only {pod} goes down: it stops,") };
+    let place = node.map(|node| format!(" on {node}")).unwrap_or_default();
+    format!("{down} starts {start}{place}, and resyncs from the other members")
+}
+
+/// Reserves the target node for the member, once it has `stopped`.
+fn reserve_step(situation: &Situation<'_>, relocation: &Relocation, stopped: MemberIs) -> Step {
+    let (undo, timeout) =
+        (no_undo("the undo of an earlier step deletes the new volumes"), situation.pod_stop_seconds());
+    let requires = vec![
+        Check::Member(relocation.member.clone(), stopped),
+        Check::Set(SetHas::Replicas(situation.workload.replicas)),
+    ];
+    Step { requires, ..stage_step(Stage::Reserve, relocation, undo, Timeout::seconds(timeout)) }
+}
+
+/// Binds the PVCs to the new volumes.
+fn swap_step(situation: &Situation<'_>, relocation: &Relocation, undo: Undo) -> Step {
+    let kept = relocation.claims.iter().map(|one| Check::Volume(one.volume.clone(), VolumeIs::Kept));
+    let others =
+        [has_other_copy(situation, &relocation.member), Check::Set(SetHas::Replicas(situation.workload.replicas))];
+    Step { requires: kept.chain(others).collect(), ..stage_step(Stage::Swap, relocation, undo, Rebuild::TIMEOUT) }
 }
 
 fn no_undo(why: &str) -> Undo {
     Undo::NotNeeded { why: why.to_owned() }
 }
 
-/// Notes for the plan.
 fn notes(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
     relocation: &Relocation,
-    adds_taint: bool,
-    is_cloned: bool,
+    fill: &Rebuild,
 ) -> Vec<String> {
-    let (pod_name, mut notes) = (&relocation.member, Vec::new());
-    notes.push(format!(
-        "settings that only {pod_name} has on its volume, such as read-only mode or a replication delay, are not kept"
-    ));
-    notes.extend(
-        relocation
-            .may_have_diverged
-            .then(|| format!("{pod_name} may have data that the others lack, or another role: --finish will need --allow data-loss, and undo --allow split-brain")),
-    );
-    if !is_cloned && situation.topology.has_manual_roles() {
+    let pod = &relocation.member;
+    let unreplicated =
+        unreplicated_data(situation, pod).map(|data| format!("{data}: that data stays only on its old volume"));
+    let mut notes: Vec<String> = unreplicated.into_iter().chain(fill.note.clone()).collect();
+    if fill.clone.is_none() && fill.after.is_empty() && situation.topology.has_manual_roles() {
         notes.push(format!(
-            "{pod_name} must start as a replica when its volumes are empty, which depends on its image and \
-             configuration; if it starts as a primary, the run stops, and `undo` reverts it"
+            "{pod} must start as a replica when its volumes are empty, which depends on its image and configuration"
         ));
     }
-    if adds_taint {
-        notes.extend(taint_notes(situation, member));
-    }
-    if member.node.is_ready() {
+    if !member.is_absent {
+        notes.push(format!("settings that only {pod} has on its volume, such as a replication delay, are not kept"));
         notes.push("the taints only keep new pods off a node; running pods are not affected".to_owned());
-        notes.extend(stays_cordoned_note(member));
+        notes.extend(stays_cordoned_note(member).into_iter().chain(restart_notes(situation, member)));
     }
-    notes.extend(current_primary(situation, member).map(|primary| {
-        format!("if {pod_name} was the primary before {primary}, its unreplicated data is only on its old volume")
-    }));
-    notes.extend(restart_notes(situation, member));
     notes
 }
 
-fn retained_note(situation: &Situation<'_>, relocation: &Relocation) -> String {
-    let (pod_name, set) = (&relocation.member, &situation.workload.meta.name);
+fn retained_note(situation: &Situation<'_>, relocation: &Relocation, is_final: bool) -> String {
     let volumes: Vec<String> = relocation.claims.iter().map(|one| format!("pv/{}", one.volume.name)).collect();
-    format!(
-        "the old data of {pod_name} stays on {} until `{}` deletes it; until then, or the next change, `{}` restores the old volumes",
-        list(&volumes),
-        kubectl("stateful rebuild {} --finish -n {}", &[&pod_name, &situation.workload.meta.namespace]),
-        kubectl("stateful undo {} -n {}", &[&set, &situation.workload.meta.namespace])
-    )
+    let undo = kubectl("stateful undo {} -n {}", &[&situation.workload.meta.name, situation.namespace()]);
+    let undo = if is_final {
+        String::new()
+    } else {
+        format!("; until then, or the next change, `{undo}` restores the old volumes")
+    };
+    let (pod, cleanup) = (&relocation.member, situation.cleanup_command());
+    format!("the old data of {pod} stays on {} until `{cleanup}` deletes it{undo}", list(&volumes))
 }

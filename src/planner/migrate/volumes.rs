@@ -2,7 +2,7 @@
 
 use super::{Migrate, Strategy, fit, target};
 use crate::analyze::facts::Row;
-use crate::model::{Attachment, Claim, Gap, Node, NodeName, Objection, PodName, Resource, Rule, Snapshot, Volume};
+use crate::model::{Attachment, Claim, Gap, Node, NodeName, Objection, PodName, Resource, Rule, Snapshot, Uid, Volume};
 use crate::plan::{Check, ObjectRef, PodIs, Relocation};
 use crate::planner::Situation;
 
@@ -21,6 +21,8 @@ pub(super) struct MemberVolumes<'a> {
     pub(super) volumes: Vec<MemberVolume<'a>>,
     /// Whether its new volumes are created on the same node.
     pub(super) stays: bool,
+    /// Whether it is rebuilt without its node: it is fenced, or that node is down. `node` is then its target.
+    pub(super) is_absent: bool,
 }
 
 /// A PVC with its PV.
@@ -43,12 +45,16 @@ impl<'a> MemberVolumes<'a> {
         name: &PodName,
         request: &Migrate,
     ) -> Result<Self, Objection> {
-        let is_rebuild = request.may_stay && request.strategy == Strategy::Rebuild;
+        let is_lost = |node| !situation.node(node).is_some_and(Node::is_ready);
+        let is_absent = request.strategy == Strategy::Rebuild
+            && (situation.is_fenced(name) || situation.node_of(name).is_some_and(is_lost));
+        let is_rebuild = request.may_stay && request.strategy == Strategy::Rebuild || is_absent;
         let adjusted = |mut member: Self| {
             let node = member.node;
             let can_stay = node.is_ready() && !node.unschedulable;
-            member.stays =
-                request.may_stay && request.to.as_ref().map_or(can_stay || !is_rebuild, |to| *to == node.name());
+            member.is_absent = is_absent;
+            member.stays = is_absent
+                || request.may_stay && request.to.as_ref().map_or(can_stay || !is_rebuild, |to| *to == node.name());
             for one in &mut member.volumes {
                 let change = request.volume.as_ref().filter(|change| change.template == one.template);
                 one.is_replaced = change.is_some() || is_rebuild && node.is_ready() || one.is_replaced && !member.stays;
@@ -56,17 +62,19 @@ impl<'a> MemberVolumes<'a> {
             }
             member
         };
-        if !is_rebuild || situation.node_of(name).is_some() {
+        if !is_rebuild || situation.node_of(name).is_some() && !is_absent {
             return Self::of(situation, name).map(adjusted);
         }
-        // A pending member has no node to leave, so it is planned as if it stayed on its target.
+        // The member has no node to leave, so it is planned as if it stayed on its target.
         let mut nodes: Vec<&Node> = situation
             .snapshot
             .nodes
             .iter()
             .filter(|node| request.to.as_ref().is_none_or(|to| *to == node.name()))
             .collect();
-        nodes.sort_by_key(|node| target::members_on(situation, node));
+        let has_primary =
+            |node: &Node| situation.topology.primaries().any(|one| situation.node_of(&one.pod) == Some(&node.name()));
+        nodes.sort_by_key(|node| (target::members_on(situation, node), has_primary(node)));
         for node in nodes {
             let member = adjusted(Self::on_node(situation, name, Some(&node.name()))?);
             if fit::rejection_reasons(situation, &member, node).is_empty() {
@@ -103,10 +111,16 @@ impl<'a> MemberVolumes<'a> {
         let snapshot = situation.snapshot;
         require_resources(snapshot, &REQUIRED_RESOURCES)?;
         let row = situation.database.rows.iter().find(|row| row.pod == *member && row.wanted);
-        let pod = situation.pod(member);
+        // A controller creates no pod while a lower ordinal is down.
+        let future = situation.is_fenced(member).then(|| ObjectRef { name: member.to_string(), uid: Uid::default() });
+        let pod = situation.pod(member).map(|pod| ObjectRef::of(&pod.meta)).or(future);
         let current_node = node.and_then(|node| snapshot.nodes.iter().find(|one| one.meta.name == node.0));
         let (Some(row), Some(pod), Some(node)) = (row, pod, current_node) else {
-            let measured = format!("{member} is not scheduled on a node");
+            let measured = if row.is_some() {
+                format!("{member} is not scheduled on a node")
+            } else {
+                format!("{member} is not in the range of the StatefulSet")
+            };
             return Err(Rule::NotReady.transient(measured).limit("only running members can be migrated"));
         };
         let set = situation.workload;
@@ -120,7 +134,7 @@ impl<'a> MemberVolumes<'a> {
                 .and_then(|claim| {
                     let volume = snapshot.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)?;
                     let reference = volume.claim.as_ref()?;
-                    (reference.uid == claim.meta.uid).then_some((claim, volume))
+                    (reference.uid == claim.meta.uid || volume.is_fenced()).then_some((claim, volume))
                 });
             let Some((claim, volume)) = bound else {
                 let measured = format!("pvc/{name} is not bound to a PV that refers to it");
@@ -130,7 +144,7 @@ impl<'a> MemberVolumes<'a> {
             let (is_replaced, class) = (pinned_to.is_some(), claim.class.clone());
             volumes.push(MemberVolume { template: &template.name, claim, volume, pinned_to, is_replaced, class });
         }
-        Ok(Self { row, pod: ObjectRef::of(&pod.meta), node, volumes, stays: false })
+        Ok(Self { row, pod, node, volumes, stays: false, is_absent: false })
     }
 
     /// Refuses if a volume is reattached, and the attachments are unknown.

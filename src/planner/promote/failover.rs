@@ -1,50 +1,39 @@
 //! Failover: how the failed primary is fenced, and how it rejoins as a replica.
 
 use super::clients::{no_writes_routed, pod_or_template};
-use super::{AcceptedLoss, PlanParts, Promote, member_server, plan_parts, request_of};
+use super::{PlanParts, Promote, member_server, plan_parts, request_of};
 use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, selects_labels};
-use crate::engine::{DataLoss, FailedPrimary, OldPrimary, Rejoin};
+use crate::engine::{AcceptedLoss, DataLoss, FailedPrimary, OldPrimary, Rejoin};
 use crate::model::{
-    Claim, ContainerName, Known, Objection, Pod, PodManagement, PodName, Resource, Rule, Service, Verdict, Volume,
-    fence_taint, is_at,
+    ContainerName, Known, Node, NodeName, Objection, Pod, PodManagement, PodName, Resource, Rule, Service, Verdict,
+    is_at,
 };
 use crate::phrase::{bytes, kubectl, list};
 use crate::plan::{
-    AppliedWhen, Check, Confirmation, Effect, HelperPod, MemberIs, NodeIs, ObjectRef, OnFailure, Phase, Plan, PodIs,
-    SafeTo, SetHas, Step, Timeout, Undo, When,
+    AbsentMember, AppliedWhen, BoundVolume, Check, Confirmation, Effect, HelperVolumes, MemberIs, NodeIs, ObjectRef,
+    OnFailure, Phase, Plan, PodIs, SafeTo, SetHas, Step, Timeout, Undo, When,
 };
-use crate::planner::objections::{node_off_confirmation, node_off_unconfirmed};
+use crate::planner::objections::node_off_unconfirmed;
 use crate::planner::{Situation, helper};
 
 /// Timeout of one request.
 const REQUEST_TIMEOUT: Timeout = Timeout::seconds(30);
 
-/// Timeout for a kubelet to stop a pod that is deleted with [`GRACE_SECONDS`].
-const POD_STOP_TIMEOUT: Timeout = Timeout::seconds(120);
+/// Time for a kubelet to stop a pod after its grace period, in seconds.
+const POD_STOP_SECONDS: u64 = 120;
 
-/// How long to wait for the node of the failed primary. It may be off for days; the run can be resumed then.
-const NODE_RETURN_TIMEOUT: Timeout = Timeout::seconds(10);
+/// Timeout for a member to start again. Its volumes may have to be attached to another node.
+const START_TIMEOUT: Timeout = Timeout::seconds(600);
 
 /// Grace period, in seconds, of a server that does not respond.
 const GRACE_SECONDS: u32 = 1;
 
-/// The failed primaries that earlier failovers have left fenced. Each pod has stopped, or waits for a node that is down to confirm it.
+/// The former primaries that earlier runs have left fenced, and whose pods have stopped or are terminating.
 pub(in crate::planner) fn fenced_members(situation: &Situation<'_>) -> impl Iterator<Item = FailedPrimary> {
-    unresponsive(situation).into_iter().filter_map(|pod| locate_failed_primary(situation, &pod).ok()).filter(|failed| {
-        let pod = situation.pod(&failed.pod).filter(|pod| pod.node.is_some());
-        is_fenced(situation, failed) && pod.is_none_or(|pod| pod.meta.deleting.is_some() && !failed.node_ready)
-    })
-}
-
-fn is_fenced(situation: &Situation<'_>, failed: &FailedPrimary) -> bool {
-    let key = fence_taint(&situation.workload.meta.namespace, &failed.pod);
-    let node = situation.snapshot.nodes.iter().filter(|node| node.meta.uid == failed.node.uid);
-    let mut volumes = situation.snapshot.volumes_of(situation.set_of(failed.pod.as_str()), &failed.pod);
-    node.flat_map(|node| &node.taints).any(|taint| taint.key == key) || volumes.any(Volume::is_fenced)
-}
-
-fn is_member_fenced(situation: &Situation<'_>, member: &PodName) -> bool {
-    locate_failed_primary(situation, member).is_ok_and(|failed| is_fenced(situation, &failed))
+    let is_stopped =
+        |member: &PodName| situation.pod(member).is_none_or(|pod| pod.node.is_none() || pod.meta.deleting.is_some());
+    let fenced = unresponsive(situation).into_iter().filter(move |pod| situation.is_fenced(pod) && is_stopped(pod));
+    fenced.filter_map(|pod| locate(situation, &pod).ok())
 }
 
 /// The pod of the failed primary, if it may be running.
@@ -52,9 +41,20 @@ fn scheduled_pod(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<Ob
     situation.pod(&failed.pod).filter(|pod| pod.node.is_some()).map(|pod| ObjectRef::of(&pod.meta))
 }
 
-/// Whether the node was cordoned before this run.
-fn is_cordoned(situation: &Situation<'_>, failed: &FailedPrimary) -> bool {
-    situation.snapshot.nodes.iter().any(|node| node.meta.uid == failed.node.uid && node.unschedulable)
+/// The node of the failed primary, if its pod could not start there, nor anywhere else.
+fn cordoned_node<'f>(situation: &Situation<'_>, failed: &'f FailedPrimary) -> Option<&'f NodeName> {
+    let is_cordoned = |name: &&NodeName| situation.node(name).is_some_and(|node| node.unschedulable);
+    failed.node.as_ref().filter(is_cordoned).filter(|_| pinned_node(situation, &failed.pod).is_some())
+}
+
+fn pinned_node(situation: &Situation<'_>, member: &PodName) -> Option<NodeName> {
+    let mut volumes = situation.snapshot.volumes_of(situation.set_of(member.as_str()), member);
+    volumes.find_map(|(_, volume)| situation.pinned_node(volume)).map(NodeName)
+}
+
+/// The node that the user must confirm to be off.
+fn silent_node<'f>(situation: &Situation<'_>, failed: &'f FailedPrimary) -> Option<&'f NodeName> {
+    failed.node.as_ref().filter(|node| situation.is_silent(node))
 }
 
 /// Preconditions of the promotion: the failed primary is fenced, unless a failover manager decides who accepts writes,
@@ -65,26 +65,105 @@ pub(in crate::planner) fn promotion_preconditions(
     pods: Vec<PodName>,
 ) -> Vec<Check> {
     let exist = (!pods.is_empty()).then_some(Check::Set(SetHas::Pods(pods)));
-    let fenced = (!situation.topology.has_failover_manager()).then(|| fenced_check(situation, failed));
+    let fenced = fenced_checks(situation, failed).into_iter().filter(|_| !situation.topology.has_failover_manager());
     exist.into_iter().chain(fenced).collect()
 }
 
-fn fenced_check(situation: &Situation<'_>, failed: &FailedPrimary) -> Check {
-    Check::Member(failed.pod.clone(), MemberIs::NotScheduled { terminating: scheduled_pod(situation, failed) })
+/// A pod that was scheduled before the fence may have mounted its volumes.
+fn fenced_checks(situation: &Situation<'_>, failed: &FailedPrimary) -> [Check; 2] {
+    [MemberIs::Fenced(failed.volumes.clone()), MemberIs::NotScheduled { terminating: scheduled_pod(situation, failed) }]
+        .map(|is| Check::Member(failed.pod.clone(), is))
 }
 
 /// Since when the node of the failed primary, or else its pod, is not ready. A server that only hangs may still be ready.
 pub(in crate::planner) fn failed_at(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<jiff::Timestamp> {
-    let node = situation.snapshot.nodes.iter().filter(|node| node.meta.uid == failed.node.uid);
+    let node = failed.node.iter().filter_map(|name| situation.node(name));
     let pod = situation.pod(&failed.pod).into_iter().flat_map(|pod| &pod.conditions);
     let mut conditions = node.flat_map(|node| &node.conditions).chain(pod);
     conditions.find(|condition| condition.kind == "Ready" && condition.status != "True")?.since
 }
 
-/// The words to type at the prompt if no flag replaces them.
-pub(in crate::planner) fn confirmations(failed: &FailedPrimary) -> Vec<Confirmation> {
-    let off = (!failed.node_ready).then(|| node_off_confirmation(&failed.node.name));
+/// What the user confirms at the prompt if no flag replaces that.
+pub(in crate::planner) fn confirmations(situation: &Situation<'_>, failed: &FailedPrimary) -> Vec<Confirmation> {
+    let off = silent_node(situation, failed).map(|node| Confirmation {
+        statement: format!("node/{node} is powered off; if it is only cut off, there will be two primaries"),
+        word: node.to_string(),
+    });
     std::iter::once(data_loss_confirmation(failed)).chain(off).collect()
+}
+
+/// Whether the node of the failed primary is down, and another one can use all its volumes.
+fn can_move(situation: &Situation<'_>, failed: &FailedPrimary) -> bool {
+    let volumes = || situation.snapshot.volumes_of(situation.set_of(failed.pod.as_str()), &failed.pod);
+    let can_use = |node: &Node| {
+        node.is_ready() && !node.unschedulable && volumes().all(|(_, volume)| volume.is_accessible_from(node))
+    };
+    failed.lost_node().is_some()
+        && situation.topology.has_manual_roles()
+        && pinned_node(situation, &failed.pod).is_none()
+        && situation.snapshot.nodes.iter().any(can_use)
+}
+
+/// The slower ways, if another node can use the volumes of a primary whose node is down.
+fn alternatives(situation: &Situation<'_>, failed: &FailedPrimary, parts: &PlanParts) -> Vec<String> {
+    let (pod, namespace) = (&failed.pod, situation.namespace());
+    if !can_move(situation, failed) || situation.is_fenced(pod) {
+        return Vec::new();
+    }
+    let has_node = failed.node.as_ref().is_some_and(|node| situation.node(node).is_some());
+    let migrate = kubectl("stateful migrate {} -n {}", &[pod, namespace]);
+    let measure = kubectl(
+        "stateful promote {} --failover --to {} --accept-loss 0 -n {}",
+        &[&situation.workload.meta.name, &parts.candidate.name(), namespace],
+    );
+    [
+has_node.then(|| format!("instead, to lose nothing, start {pod} on another node; writes wait for its volume and its crash recovery: `{migrate}`")),
+parts.promotion.limit_loss.as_ref().map(|_| format!("instead, to fail over only if nothing is lost, read its volume first; writes wait for that: `{measure}`")),
+].into_iter().flatten().collect()
+}
+
+/// The helper pod that measures on another node what could not be measured in the pod of the failed primary.
+pub(super) fn deferred_measurement<'p>(
+    situation: &Situation<'_>,
+    failed: &FailedPrimary,
+    parts: &'p PlanParts,
+) -> Option<&'p Rejoin> {
+    parts.promotion.limit_loss.as_ref().filter(|_| can_move(situation, failed))
+}
+
+/// Detaches the volumes from the node of the failed primary, and runs the `measurement` on another one.
+pub(super) fn measure_elsewhere(situation: &Situation<'_>, failed: &FailedPrimary, measurement: &Rejoin) -> Vec<Step> {
+    let node =
+        silent_node(situation, failed).and_then(|name| situation.node(name)).map(|node| ObjectRef::of(&node.meta));
+    let taint =
+        |node: &ObjectRef, tainted| Effect::OutOfService { node: node.clone(), tainted, member: failed.pod.clone() };
+    let detach = node.as_ref().map(|node| {
+        let undo = Undo::by(taint(node, false), AppliedWhen::Idempotent, Vec::new());
+        Step::observed(taint(node, true), Check::Node(node.clone(), NodeIs::OutOfService(true)), undo, REQUEST_TIMEOUT)
+    });
+    let untaint = node.as_ref().map(|node| {
+        Step::idempotent(
+            taint(node, false),
+            Undo::NotNeeded { why: "the volumes are detached".to_owned() },
+            REQUEST_TIMEOUT,
+        )
+    });
+    let volumes = (HelperVolumes::Fenced(failed.volumes.clone()), None);
+    let [run, delete] = helper::steps((&failed.pod, &failed.container), volumes, measurement);
+    let undo = Undo::by(delete.effect.clone(), AppliedWhen::Idempotent, delete.ensures.clone());
+    detach.into_iter().chain([Step { undo, ..run }, delete]).chain(untaint).collect()
+}
+
+/// The summary of a failover whose data loss is measured by one of its steps.
+pub(super) fn deferred_summary(situation: &Situation<'_>, failed: &FailedPrimary, limit: u64) -> String {
+    let taint = silent_node(situation, failed)
+        .map(|node| format!("; the taint deletes all pods on node/{node}"))
+        .unwrap_or_default();
+    let (pod, amount) =
+        (&failed.pod, if limit == 0 { "no".to_owned() } else { format!("at most {} of", bytes(limit)) });
+    format!(
+        "failover only if {pod} has {amount} unreplicated data; otherwise it starts on another node, as the primary{taint}"
+    )
 }
 
 pub(in crate::planner) fn data_loss_confirmation(failed: &FailedPrimary) -> Confirmation {
@@ -92,7 +171,11 @@ pub(in crate::planner) fn data_loss_confirmation(failed: &FailedPrimary) -> Conf
 }
 
 /// Refusals because more data would be lost than was accepted.
-pub(in crate::planner) fn check_data_loss(parts: &PlanParts, request: &Promote) -> Vec<Objection> {
+pub(in crate::planner) fn check_data_loss(
+    situation: &Situation<'_>,
+    parts: &PlanParts,
+    request: &Promote,
+) -> Vec<Objection> {
     let (Some(accepted), Some(measured)) = (request.failover, &parts.promotion.loss) else { return Vec::new() };
     let OldPrimary::Failed(failed) = &parts.old_primary else { return Vec::new() };
     let mut found = Vec::new();
@@ -110,6 +193,7 @@ pub(in crate::planner) fn check_data_loss(parts: &PlanParts, request: &Promote) 
                 .limit(format!("at most {} may be lost (--accept-loss)", bytes(limit)))
                 .hint(format!("bring {from} back, or pass --accept-loss {lost}")),
         ),
+        (AcceptedLoss::Bytes(_), Known::Unknown(_)) if deferred_measurement(situation, failed, parts).is_some() => {}
         (AcceptedLoss::Bytes(_), Known::Unknown(why)) => found.push(
             Rule::Loss
                 .unknown(format!("unreplicated data on {from} cannot be measured ({why})"))
@@ -117,9 +201,9 @@ pub(in crate::planner) fn check_data_loss(parts: &PlanParts, request: &Promote) 
                 .hint(format!("bring {from} back, or pass --accept-loss any")),
         ),
     }
-    if !failed.node_ready && accepted != AcceptedLoss::Confirm {
+    if let Some(node) = silent_node(situation, failed).filter(|_| request.is_unattended) {
         let rule = "the node must be off: a primary that still runs accepts writes from connected clients";
-        found.push(node_off_unconfirmed(&failed.node.name, from.as_str(), rule));
+        found.push(node_off_unconfirmed(node.as_str(), from.as_str(), rule));
     }
     found
 }
@@ -169,13 +253,13 @@ pub(in crate::planner) fn delete_after_failover(
     if let Some(step) = steps.last_mut() {
         // The failover manager may have made it the primary again before a `resume`.
         step.requires.extend(is_promoted);
-        step.ensures.extend((failed.node_ready && !is_cordoned(situation, failed)).then_some(rejoined_when));
+        step.ensures.extend((failed.node_ready && cordoned_node(situation, failed).is_none()).then_some(rejoined_when));
     }
     steps
 }
 
-/// Fences the failed primary: taints the node to which its volumes are pinned, and deletes its pod. With a failover manager the node
-/// is not tainted. `max_loss` is the announced number of transactions, unless any loss is accepted.
+/// Fences a former primary: takes its volumes, and deletes its pod. With a failover manager it keeps its volumes.
+/// `max_loss` is the announced number of transactions, unless any loss is accepted.
 pub(in crate::planner) fn fence(
     situation: &Situation<'_>,
     failed: &FailedPrimary,
@@ -183,8 +267,11 @@ pub(in crate::planner) fn fence(
     restart_risk: Option<String>,
 ) -> Vec<Step> {
     // The undo of this run must not remove the fence of an earlier one.
-    let taint =
-        (!situation.topology.has_failover_manager() && !is_fenced(situation, failed)).then(|| set_fence(failed, true));
+    let needs_fence = !situation.topology.has_failover_manager() && !situation.is_fenced(&failed.pod);
+    let unbind = needs_fence.then(|| set_fence(&failed.pod, &failed.volumes, true));
+    let responds = situation.topology.has_role(&failed.pod);
+    let grace_seconds =
+        if responds { situation.set_of(failed.pod.as_str()).grace_seconds().max(GRACE_SECONDS) } else { GRACE_SECONDS };
     let delete_step = situation.pod(&failed.pod).map(|pod| {
         let pod_ref = ObjectRef::of(&pod.meta);
         // Without a failover manager, the promotion needs the confirmation of the kubelet.
@@ -204,7 +291,7 @@ pub(in crate::planner) fn fence(
         Step {
             when,
             requires: loss_unchanged.into_iter().collect(),
-            effect: Effect::DeletePod { pod: pod_ref, grace_seconds: GRACE_SECONDS },
+            effect: Effect::DeletePod { pod: pod_ref, grace_seconds },
             // Repeating it is harmless: the uid protects a new pod of the same name.
             applied_when,
             // A node that is off cannot confirm it. It is enough that Services no longer send clients to the pod.
@@ -213,10 +300,10 @@ pub(in crate::planner) fn fence(
                 || Undo::NotNeeded { why: "the StatefulSet recreates the pod".to_owned() },
                 |why| Undo::Impossible { why },
             ),
-            timeout: POD_STOP_TIMEOUT,
+            timeout: Timeout::seconds(POD_STOP_SECONDS + u64::from(grace_seconds)),
         }
     });
-    taint.into_iter().chain(delete_step).collect()
+    unbind.into_iter().chain(delete_step).collect()
 }
 
 /// The phase of one step of [`fence`].
@@ -232,79 +319,67 @@ pub(in crate::planner) fn fence_phase(unfenced: &Phase, step: Step) -> Phase {
     phase.with([step])
 }
 
-fn set_fence(failed: &FailedPrimary, fenced: bool) -> Step {
-    let effect = |fenced| Effect::Fence { node: failed.node.clone(), member: failed.pod.clone(), fenced };
-    Step {
-        when: When::Always,
-        requires: Vec::new(),
-        effect: effect(fenced),
-        applied_when: AppliedWhen::Idempotent,
-        ensures: Vec::new(),
-        undo: Undo::by(effect(!fenced), AppliedWhen::Idempotent, Vec::new()),
-        timeout: REQUEST_TIMEOUT,
-    }
+/// The step that takes its volumes from a member, or returns them.
+pub(in crate::planner) fn set_fence(member: &PodName, volumes: &[BoundVolume], fenced: bool) -> Step {
+    let effect = |fenced| Effect::Fence { member: member.clone(), volumes: volumes.to_vec(), fenced };
+    Step::idempotent(effect(fenced), Undo::by(effect(!fenced), AppliedWhen::Idempotent, Vec::new()), REQUEST_TIMEOUT)
 }
 
-/// Waits for the node to return, and for its kubelet to confirm that the old pod has stopped.
-fn node_checks(situation: &Situation<'_>, failed: &FailedPrimary) -> Vec<Check> {
-    let gone = scheduled_pod(situation, failed).map(|pod| Check::Pod(pod, PodIs::Deleted));
-    std::iter::once(Check::Node(failed.node.clone(), NodeIs::Ready)).chain(gone).collect()
-}
-
-/// The steps with which a fenced primary rejoins, by the method that the engine has returned.
+/// The steps with which a fenced primary rejoins: a helper pod prepares its volumes, or else the engine demotes it as soon as it responds.
 pub(in crate::planner) fn rejoin(
     situation: &Situation<'_>,
     failed: &FailedPrimary,
     prepare: Option<Rejoin>,
     demote: Option<Step>,
 ) -> Vec<Step> {
-    let prepare = prepare.map(|rejoin| prepare_and_unfence(situation, failed, rejoin));
-    prepare.or_else(|| demote.map(|step| demote_on_return(situation, failed, step))).unwrap_or_default()
+    // Its node may just have come back.
+    let stopped = scheduled_pod(situation, failed).map(|pod| Check::Pod(pod, PodIs::Deleted));
+    let unfence = Step { timeout: START_TIMEOUT, ..set_fence(&failed.pod, &failed.volumes, false) };
+    match (prepare, demote) {
+        (Some(rejoin), _) => {
+            let volumes = (HelperVolumes::Fenced(failed.volumes.clone()), failed.node.clone());
+            let [mut run, delete] = helper::steps((&failed.pod, &failed.container), volumes, &rejoin);
+            run.requires = stopped.into_iter().chain(fenced_checks(situation, failed)).collect();
+            [run, delete, Step { ensures: rejoin.rejoined_when, ..unfence }].into_iter().chain(rejoin.after).collect()
+        }
+        (None, Some(demote)) => {
+            vec![Step { requires: stopped.into_iter().chain(demote.requires.clone()).collect(), ..unfence }, demote]
+        }
+        (None, None) => Vec::new(),
+    }
 }
 
-/// Lets the old primary start unchanged, and makes it a replica as soon as it responds.
-fn demote_on_return(situation: &Situation<'_>, failed: &FailedPrimary, demote: Step) -> Vec<Step> {
-    let mut unfence = Step { requires: demote.requires.clone(), ..set_fence(failed, false) };
-    if !failed.node_ready {
-        unfence.requires.extend(node_checks(situation, failed));
-        unfence.timeout = NODE_RETURN_TIMEOUT;
-    }
-    vec![unfence, demote]
+/// Describes a former primary that a plan leaves down.
+pub(in crate::planner) fn absent(situation: &Situation<'_>, failed: &FailedPrimary) -> AbsentMember {
+    let is_fenced = !situation.topology.has_failover_manager();
+    AbsentMember { pod: failed.pod.clone(), node: failed.lost_node().cloned(), is_fenced }
 }
 
-/// Rejoins the old primary as a replica, once its node is back.
-fn prepare_and_unfence(situation: &Situation<'_>, failed: &FailedPrimary, rejoin: Rejoin) -> Vec<Step> {
-    let delete_step = |requires, timeout| Step { requires, timeout, ..helper::delete_step(&failed.pod) };
-    let pod = HelperPod {
-        claims: failed.claims.clone(),
-        ..helper::pod(&failed.pod, &failed.node, &failed.container, &rejoin)
-    };
-    let Rejoin { timeout, why, rejoined_when, after, .. } = rejoin;
-    let requires = vec![fenced_check(situation, failed)];
-    let run_helper = Step { requires, ..helper::run_step(pod, Undo::Impossible { why }, timeout) };
-    let mut steps = Vec::new();
-    // With a ready node, the fencing already waited until the pod had stopped.
-    if !failed.node_ready {
-        let mut requires = node_checks(situation, failed);
-        // A node that registers again has lost its taint.
-        requires.push(fenced_check(situation, failed));
-        steps.push(delete_step(requires, NODE_RETURN_TIMEOUT));
+/// Whether the pod of a fenced primary could start now.
+pub(in crate::planner) fn can_start(situation: &Situation<'_>, failed: &FailedPrimary) -> Result<(), String> {
+    let mut fenced = unresponsive(situation);
+    fenced.retain(|pod| situation.is_fenced(pod));
+    match (failed.lost_node(), cordoned_node(situation, failed), awaited_member(situation, &failed.pod, &fenced)) {
+        (Some(node), ..) => Err(format!("node/{node} is down")),
+        (_, Some(node), _) => Err(format!("node/{node} is cordoned")),
+        (.., Some(first)) => Err(format!("{first} must rejoin first (OrderedReady)")),
+        (None, None, None) => Ok(()),
     }
-    steps.extend([run_helper, delete_step(Vec::new(), POD_STOP_TIMEOUT)]);
-    steps.push(Step { ensures: rejoined_when, timeout: POD_STOP_TIMEOUT, ..set_fence(failed, false) });
-    steps.extend(after);
-    steps
 }
 
 /// The notes that apply until a failover has finished.
 pub(in crate::planner) fn interim_notes(
     situation: &Situation<'_>,
     failed: &FailedPrimary,
-    to: &PodName,
+    parts: &PlanParts,
 ) -> Vec<String> {
-    [still_running_note(failed), node_note(situation, failed), ordered_ready_note(situation, to)]
+    let to = &parts.candidate.name();
+    let postponed = can_start(situation, failed).err().filter(|_| failed.node_ready);
+    let postponed = postponed.map(|why| format!("{} does not start again in this run: {why}", failed.pod));
+    [still_running_note(failed), postponed, ordered_ready_note(situation, to)]
         .into_iter()
         .flatten()
+        .chain(alternatives(situation, failed, parts))
         .collect()
 }
 
@@ -316,25 +391,6 @@ fn still_running_note(failed: &FailedPrimary) -> Option<String> {
             failed.pod
         )
     })
-}
-
-/// A note on the pods that cannot be scheduled on the node of the failed primary.
-fn node_note(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<String> {
-    let (node, pod) = (&failed.node.name, &failed.pod);
-    if is_cordoned(situation, failed) {
-        return Some(format!(
-            "node/{node} was cordoned before: {pod} starts again only after `{}`",
-            kubectl("uncordon {}", &[&node])
-        ));
-    }
-    let has_zone = situation.snapshot.nodes.iter().any(|one| one.meta.uid == failed.node.uid && one.zone().is_some());
-    let risk = if has_zone {
-        String::new()
-    } else {
-        format!("; it has no zone, so do not delete it or tolerate its taint: {pod} would start as a second primary")
-    };
-    (!situation.topology.has_failover_manager())
-        .then(|| format!("while {pod} is fenced, no other pod can be scheduled on node/{node} either{risk}"))
 }
 
 /// The first of the members that are `down` for which the controller waits before it creates the pod of `member`.
@@ -353,20 +409,6 @@ fn ordered_ready_note(situation: &Situation<'_>, to: &PodName) -> Option<String>
     awaited_member(situation, to, &unresponsive(situation)).map(|from| {
         format!("do not delete pod/{to} before {from} has rejoined: with OrderedReady, it is not recreated until then")
     })
-}
-
-/// A note if the failed primary cannot rejoin in this run, because its pod waits for a member that an earlier failover has fenced.
-pub(in crate::planner) fn postponed_rejoin_note(
-    situation: &Situation<'_>,
-    failed: &FailedPrimary,
-    to: &PodName,
-) -> Option<String> {
-    let mut fenced = unresponsive(situation);
-    fenced.retain(|pod| is_member_fenced(situation, pod));
-    let (from, set) = (&failed.pod, &situation.workload.meta);
-    let first = awaited_member(situation, from, &fenced)?;
-    let repair = kubectl("stateful promote {} --to {} -n {}", &[&set.name, to, &set.namespace]);
-    Some(format!("{from} stays fenced, because {first} must rejoin first (OrderedReady): run `{repair}` once for each"))
 }
 
 /// Finds the failed primary: a member whose role is unknown, while all that respond are replicas.
@@ -388,7 +430,7 @@ pub(in crate::planner) fn find_failed_primary(
     let unresponsive = unresponsive(situation);
     let identified = identify_primary(situation, &unresponsive, request);
     match (unresponsive.as_slice(), identified) {
-        ([one], _) | (_, Some(one)) => locate_failed_primary(situation, one),
+        ([one], _) | (_, Some(one)) => locate(situation, one),
         ([], None) => Err(Rule::NoPrimary.permanent("all members respond, and none is the primary").limit("failover needs a primary that does not respond")
         .hint("run `promote` without --failover: it promotes only a member that has all data")),
         (several, None) => Err(Rule::Unresponsive.unknown(format!("{} do not respond", list(several))).limit("each of them may be the primary, or have the newest data")
@@ -416,7 +458,7 @@ fn identify_primary<'p>(situation: &Situation<'_>, members: &'p [PodName], reque
     let named = request.expected.as_ref().or(request.last_promoted.as_ref());
     let is_named = |member: &&PodName| {
         // `kubectl apply` may have pointed the Service to the primary of an earlier failover again.
-        let was_replaced = named.is_some() && is_member_fenced(situation, member);
+        let was_replaced = named.is_some() && situation.is_fenced(member);
         let mut labels = situation.pod(member).into_iter().flat_map(|pod| &pod.meta.labels);
         named == Some(member)
             || no_writes_routed(situation, member) != Verdict::Holds && !was_replaced
@@ -516,54 +558,24 @@ pub(in crate::planner) fn unreachable_note(situation: &Situation<'_>, replica: &
     )
 }
 
-/// Finds the node to which the volumes of the failed primary are pinned.
-fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<FailedPrimary, Objection> {
-    let snapshot = situation.snapshot;
+/// Finds the volumes and the node of a primary that is to be fenced.
+pub(in crate::planner) fn locate(situation: &Situation<'_>, name: &PodName) -> Result<FailedPrimary, Objection> {
     for (resource, noun) in [(Resource::Claims, "PVCs"), (Resource::Volumes, "PVs"), (Resource::Nodes, "nodes")] {
-        if let Some(gap) = snapshot.gap(resource) {
-            let measured = format!("{noun} are unknown ({})", gap.why);
-            let rule = "the node of the failed primary's volumes must be known to fence it";
-            return Err(Rule::NotRead.unknown(measured).limit(rule));
+        if let Some(gap) = situation.snapshot.gap(resource) {
+            let rule = "the volumes and the node of the former primary must be known to fence it";
+            return Err(Rule::NotRead.unknown(format!("{noun} are unknown ({})", gap.why)).limit(rule));
         }
     }
-    let set = situation.set_of(name.as_str());
-    let claim = |template: &str| {
-        let claim_name = format!("{template}-{name}");
-        let mut in_namespace = snapshot.claims.iter().filter(|claim| claim.meta.namespace == set.meta.namespace);
-        in_namespace.find(|claim| claim.meta.name == claim_name)
-    };
-    let claims: Vec<&Claim> = set.claim_templates.iter().filter_map(|template| claim(&template.name)).collect();
-    let node_of = |claim: &&Claim| {
-        let volume = snapshot.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)?;
-        situation.pinned_node(volume)
-    };
-    let mut nodes: Vec<Option<String>> = claims.iter().map(node_of).collect();
-    if situation.topology.has_failover_manager() {
-        let current_node = situation.pod(name).and_then(|pod| pod.node.as_ref()).map(ToString::to_string);
-        nodes.extend(current_node.map(Some));
-        nodes.retain(Option::is_some);
-    }
-    nodes.dedup();
-    let manually = format!(
-        "make sure that {name} cannot start, and manually promote the member with the most data (`status -o wide`)"
-    );
-    let [Some(node)] = nodes.as_slice() else {
+    let volumes = situation.bound_volumes(name);
+    if volumes.is_empty() && !situation.topology.has_failover_manager() {
         return Err(Rule::Fence
-            .permanent(format!("the volumes of {name} are not pinned to one node"))
-            .limit("a pod that can start on another node cannot be fenced: it could return as a second primary")
-            .hint(manually));
-    };
-    let Some(node) = snapshot.nodes.iter().find(|one| one.meta.name == *node) else {
-        return Err(Rule::Fence
-            .permanent(format!("the volumes of {name} are pinned to {node}, which does not exist"))
-            .limit("the node must be tainted to fence the old primary in case it restarts"));
-    };
-    if set.template.scheduling.tolerates_everything() && !situation.topology.has_failover_manager() {
-        let measured = format!("{name} tolerates all taints");
-        let rule = "a taint must keep the failed primary from returning as a second primary";
-        return Err(Rule::Fence.permanent(measured).limit(rule).hint(manually));
+            .permanent(format!("{name} has no volume from a volumeClaimTemplate"))
+            .limit("a member without such a volume cannot be kept from starting as a second primary")
+            .hint(format!("make sure that {name} cannot start, and manually promote the member with the most data (`status -o wide`)")));
     }
-    let server = situation.pod(name).filter(|_| node.is_ready()).and_then(|_| member_server(situation, name).ok());
+    let node = situation.node_of(name).cloned().or_else(|| pinned_node(situation, name));
+    let node_ready = node.as_ref().is_none_or(|node| situation.node(node).is_some_and(Node::is_ready));
+    let server = situation.pod(name).filter(|_| node_ready).and_then(|_| member_server(situation, name).ok());
     let running = server.filter(|server| situation.pod(name).is_some_and(|pod| pod.runs(&server.container)));
     let container = match &running {
         Some(server) => Some(server.container.clone()),
@@ -573,9 +585,9 @@ fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<Fa
         pod: name.clone(),
         server: running,
         container: container.unwrap_or_default(),
-        claims: claims.iter().map(|claim| ObjectRef::of(&claim.meta)).collect(),
-        node: ObjectRef::of(&node.meta),
-        node_ready: node.is_ready(),
+        volumes,
+        node,
+        node_ready,
     })
 }
 
@@ -600,8 +612,8 @@ mod tests {
             pod: "db-0".into(),
             server: None,
             container: "postgres".into(),
-            claims: Vec::new(),
-            node: ObjectRef::of(&cluster.node(0).meta),
+            volumes: Vec::new(),
+            node: Some("node-1".into()),
             node_ready: true,
         };
         let situation = Situation::new(&cluster.snapshot, &set.meta.uid, None, &criteria).expect("the set");
@@ -611,20 +623,5 @@ mod tests {
         assert_eq!(judge(&checks, &plan, &cluster.snapshot), Verdict::Holds);
         cluster.snapshot.pods.retain(|pod| pod.meta.name != "db-2");
         assert_eq!(judge(&checks, &plan, &cluster.snapshot), Verdict::not_yet("pod db-2 not found"));
-    }
-
-    #[test]
-    fn a_pod_that_tolerates_all_taints_cannot_be_fenced() {
-        let refusal = |cluster: &TestCluster| {
-            let criteria = Criteria { max_lag_bytes: 0, engine: Some("postgres".to_owned()) };
-            let uid = &cluster.snapshot.workloads[0].meta.uid;
-            let situation = Situation::new(&cluster.snapshot, uid, None, &criteria).expect("the set");
-            locate_failed_primary(&situation, &"db-0".into()).err().map(|objection| objection.measured)
-        };
-        let mut cluster = TestCluster::healthy();
-        assert_eq!(refusal(&cluster), None);
-        let all = crate::model::Toleration { operator: "Exists".to_owned(), ..Default::default() };
-        cluster.set().template.scheduling.tolerations.push(all);
-        assert_eq!(refusal(&cluster).as_deref(), Some("db-0 tolerates all taints"));
     }
 }

@@ -6,6 +6,7 @@ pub(super) mod old_primary;
 mod phases;
 mod repair;
 mod role_reset;
+mod two_primaries;
 
 use jiff::Timestamp;
 
@@ -13,13 +14,15 @@ pub use self::repair::repair;
 pub(super) use self::role_reset::{declare_hint, start_script};
 use super::{Refusal, Situation};
 use crate::analyze::facts::{PodState, Rollout, Row};
-use crate::engine::{FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, Redirect, SwitchoverPath};
+use crate::engine::{
+    AcceptedLoss, FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, Redirect, SwitchoverPath,
+};
 use crate::model::{
     Code, Known, Objection, ObjectionKind, Overrides, Pod, PodName, Probe, Resource, Role, Rule, Severity, SyncState,
     Workload,
 };
 use crate::phrase::{bytes, kubectl, list};
-use crate::plan::{Check, Goal, ObjectRef, Plan, RunId, SafeTo, Timeout};
+use crate::plan::{Check, Goal, ObjectRef, Plan, Run, RunId, SafeTo, Timeout};
 use clients::{ClientRouting, check_route, plan_failover_routing, plan_routing, sessions_note};
 use old_primary::{is_safe_restart_recorded, next_restart_backoff, replace_pod};
 
@@ -30,6 +33,10 @@ pub struct Promote {
     pub expected: Option<PodName>,
     /// The member that the latest run has promoted, according to the journals.
     pub last_promoted: Option<PodName>,
+    /// The latest run that has fenced a member, according to the journals.
+    pub last_fencing: Option<Run>,
+    /// Whether nobody types the confirmations of the plan (`--yes`).
+    pub is_unattended: bool,
     /// The overrides (`--allow`).
     pub overrides: Overrides,
     /// The order of the steps (`--wait-for-restart`).
@@ -42,17 +49,6 @@ pub struct Promote {
     pub replaces_pod: bool,
     /// The accepted data loss of a failover (`--failover`); `None` for a switchover.
     pub failover: Option<AcceptedLoss>,
-}
-
-/// How much unreplicated data of the failed primary may be lost.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AcceptedLoss {
-    /// Confirmed at the prompt, once it is measured.
-    Confirm,
-    /// At most this many bytes. An unknown amount is refused.
-    Bytes(u64),
-    /// Any amount.
-    Any,
 }
 
 /// A replica, and whether it can be promoted.
@@ -138,7 +134,7 @@ pub fn promote(
         // `--allow` cannot override this: clients must not be sent to a member that is not promoted.
         return Err(refuse(parts.promotion.objections));
     }
-    let mut objections = failover::check_data_loss(&parts, request);
+    let mut objections = failover::check_data_loss(situation, &parts, request);
     if request.verify_write && parts.promotion.verify_write.is_none() {
         let measured = format!("testing a write to {} is not supported", situation.engine.title);
         objections.push(
@@ -270,7 +266,7 @@ fn promotion_request<'a>(
         siblings,
         max_lag_bytes: situation.max_lag_bytes,
         path: request.path,
-        accepts_any_loss: request.failover == Some(AcceptedLoss::Any),
+        accepted_loss: request.failover,
         unreachable,
         restart_is_safe: is_safe_restart_recorded(situation, &from),
         replace_pod: restart_backoff
@@ -307,7 +303,11 @@ fn single_primary(situation: &Situation<'_>) -> Result<PodName, Objection> {
         [] => Err(Rule::NoPrimary.unknown("no member is known to be the primary").hint(no_primary_hint(situation))),
         several => Err(Rule::TwoPrimaries
             .permanent(format!("{} accept writes", list(several)))
-            .limit("a person must decide which one to keep: each may have writes that the others do not have")),
+            .limit("a person must decide which one to keep: each may have writes that the others do not have")
+            .hint(format!(
+                "`{}` compares them, and shows the command for each choice",
+                situation.command("status", "")
+            ))),
     }
 }
 
@@ -516,12 +516,24 @@ fn assemble_plan(
     let phases = match &failed {
         None => phases::switchover(situation, parts, now),
         Some(failed) => {
-            plan.notes.extend(failover::postponed_rejoin_note(situation, failed, to));
-            plan.interim_notes.extend(failover::interim_notes(situation, failed, to));
-            plan.confirmations = failover::confirmations(failed);
+            plan.confirmations = failover::confirmations(situation, failed);
             plan.failed_at = failover::failed_at(situation, failed);
-            let max_loss = parts.lost_transactions().value().copied();
-            phases::failover(situation, failed, parts, max_loss.filter(|_| request.failover != Some(AcceptedLoss::Any)))
+            let (mut rejoining, mut measurement) = (failed.clone(), Vec::new());
+            if let (Some(helper), Some(AcceptedLoss::Bytes(limit))) =
+                (failover::deferred_measurement(situation, failed, &parts), request.failover)
+            {
+                plan.summary = failover::deferred_summary(situation, failed, limit);
+                measurement = failover::measure_elsewhere(situation, failed, helper);
+                // That frees its volumes from its node.
+                (rejoining.node, rejoining.node_ready) = (None, true);
+            }
+            plan.absent.extend(
+                failover::can_start(situation, &rejoining).is_err().then(|| failover::absent(situation, &rejoining)),
+            );
+            plan.interim_notes.extend(failover::interim_notes(situation, &rejoining, &parts));
+            let max_loss =
+                parts.lost_transactions().value().copied().filter(|_| request.failover != Some(AcceptedLoss::Any));
+            phases::failover(situation, (failed, &rejoining), parts, max_loss, measurement)
         }
     };
     let mut plan = phases::keeping_source(plan.with_phases(phases)).with_step_timeout(request.step_timeout);

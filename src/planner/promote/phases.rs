@@ -79,9 +79,10 @@ pub(super) fn switchover(situation: &Situation<'_>, parts: PlanParts, now: Times
 /// `max_loss` is the announced number of transactions, unless any loss is accepted.
 pub(super) fn failover(
     situation: &Situation<'_>,
-    failed: &FailedPrimary,
+    (failed, rejoining): (&FailedPrimary, &FailedPrimary),
     parts: PlanParts,
     max_loss: Option<u64>,
+    measurement: Vec<Step>,
 ) -> Vec<Phase> {
     let PlanParts { candidate, siblings, promotion, clients, .. } = parts;
     let Promotion { before, mut promote, after, rejoins_when, .. } = promotion;
@@ -115,6 +116,7 @@ pub(super) fn failover(
     let deletion = rejoins_when
         .map(|rejoined| failover::delete_after_failover(situation, failed, promoted.is_promoted.clone(), rejoined));
     phases.extend([
+        Phase { on_failure: OnFailure::RollBack, ..fenced.with(measurement) },
         fenced.with(promotion.fence),
         redirecting(&fenced, early_redirect),
         Phase { must_be_watched, ..fenced.with(promote) },
@@ -123,18 +125,12 @@ pub(super) fn failover(
     ]);
     await_failover_manager(&mut phases, &clients);
 
-    // The clients are checked again at the end, and before the plan waits for a node.
-    let reroute = || promoted.redirecting(clients.repeated_steps());
-    phases.extend((!failed.node_ready).then(reroute));
     phases.push(promoted.phase(promotion.verify_write));
-    if failover::postponed_rejoin_note(situation, failed, to).is_none() {
-        let rejoin = promoted.phase(failover::rejoin(situation, failed, promotion.rejoin, promotion.demote_on_return));
-        if failed.node_ready {
-            phases.extend([rejoin, reroute()]);
-        } else if !rejoin.steps.is_empty() {
-            phases.extend([Phase { on_failure: OnFailure::StayPending, ..rejoin }, reroute()]);
-        }
+    if failover::can_start(situation, rejoining).is_ok() {
+        let rejoin = failover::rejoin(situation, rejoining, promotion.rejoin, promotion.demote_on_return);
+        phases.push(Phase { on_failure: OnFailure::Conclude, ..promoted.phase(rejoin) });
     }
+    phases.push(promoted.redirecting(clients.repeated_steps()));
     let roles = Check::Roles(RolesHave::NoPrimaryExcept { pods: vec![from.clone()], unless_managed: true });
     guard_undo(&mut phases, (from, to), is_final.then_some(roles));
     phases

@@ -6,9 +6,12 @@ use jiff::Timestamp;
 
 use super::clients::repair_routing;
 use super::phases::{Promoted, keeping_source};
-use super::{Promote, check_roles_known, common_objections, failover, member_server, unexpected_primary};
+use super::{
+    Promote, check_roles_known, common_objections, failover, member_server, two_primaries, unexpected_primary,
+};
 use crate::engine::{FailedPrimary, MemberServer, Promotion, RepairRequest};
 use crate::model::{Objection, PodName, Rule};
+use crate::phrase::kubectl;
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, OnFailure, Phase, Plan, RolesHave, Run, RunId, SetHas, Step, Timeout, Undo,
     UndoRules, When,
@@ -29,28 +32,32 @@ pub fn repair(
     now: Timestamp,
 ) -> Result<Option<Plan>, Refusal> {
     let Ok(primary) = member_server(situation, to) else { return Ok(None) };
-    let fenced = failover::fenced_members(situation).next().filter(|_| situation.is_primary(to));
-    let promotion = engine_steps(situation, &primary, fenced.as_ref(), abandoned.is_some());
-    let Some(promotion) = promotion.or_else(|| common_steps(situation, &primary, fenced.as_ref(), abandoned)) else {
-        return Ok(None);
+    if situation.is_primary(to) && situation.topology.has_manual_roles() && !situation.is_sole_primary(to) {
+        return two_primaries::keep(situation, &primary, request, id, now).map(Some);
+    }
+    let fenced = failover::fenced_members(situation).filter(|_| situation.is_primary(to));
+    let (startable, waiting): (Vec<_>, Vec<_>) = fenced.partition(|one| failover::can_start(situation, one).is_ok());
+    let fenced = startable.first().cloned();
+    let promotion =
+        engine_steps(situation, &primary, (fenced.as_ref(), &blocked_members(situation, to)), abandoned.is_some());
+    let Some(promotion) = promotion.or_else(|| common_steps(situation, &primary, abandoned)) else {
+        return nothing_to_repair(situation, &waiting);
     };
     let clients = repair_routing(situation, &primary, abandoned.map(|run| &run.plan));
     let is_promotion = !promotion.promote.is_empty();
     let rejoin = fenced.iter().map(|fenced| {
         failover::rejoin(situation, fenced, promotion.rejoin.clone(), promotion.demote_on_return.clone())
     });
-    let on_failure =
-        if fenced.as_ref().is_some_and(|fenced| !fenced.node_ready) { OnFailure::StayPending } else { OnFailure::Stop };
     let promoted = Promoted::new(to, fenced.iter().map(|fenced| &fenced.pod), &promotion.promote);
     let guarded = |steps: Vec<Step>| steps.into_iter().map(|step| guard(step, to)).collect::<Vec<_>>();
     let phases = [
         promotion_phase(situation, to, promotion.promote),
         promoted.redirecting(guarded(clients.steps)),
         promoted.phase(guarded(promotion.after)),
-        Phase { on_failure, ..promoted.phase(guarded(rejoin.flatten().collect())) },
+        Phase { on_failure: OnFailure::Conclude, ..promoted.phase(guarded(rejoin.flatten().collect())) },
     ];
     if phases.iter().all(|phase| phase.steps.is_empty()) && promotion.objections.is_empty() {
-        return Ok(None);
+        return nothing_to_repair(situation, &waiting);
     }
     let mut objections = [common_objections(situation), promotion.objections, clients.objections].concat();
     if is_promotion {
@@ -59,8 +66,8 @@ pub fn repair(
         objections
             .extend(super::role_reset::check_roles_last(situation, situation.database.rows.iter().map(|row| &row.pod)));
     }
-    if let Some((run, fenced)) = abandoned.zip(fenced.as_ref()) {
-        objections.extend(check_promoted(situation, run, fenced));
+    if let Some((run, fenced)) = request.last_fencing.as_ref().zip(fenced.as_ref()) {
+        objections.extend(check_promoted(situation, run, to, fenced));
         objections.extend(check_same_volumes(situation, run, to, fenced));
     }
     objections.extend(request.expected.as_ref().filter(|pod| !situation.is_primary(pod)).map(|expected| {
@@ -77,8 +84,30 @@ pub fn repair(
     let summary = summary(situation, to, fenced.as_ref());
     let goal = Goal::Promote { from: None, to: to.clone(), failover: false };
     let confirmations = fenced.iter().map(failover::data_loss_confirmation).collect();
-    let plan = Plan { summary, notes: promotion.notes, confirmations, ..situation.plan(id, now, goal, accepted) };
+    let absent = startable.iter().skip(1).chain(&waiting).map(|one| failover::absent(situation, one)).collect();
+    let plan = Plan {
+        summary,
+        notes: promotion.notes,
+        interim_notes: promotion.interim_notes,
+        confirmations,
+        absent,
+        ..situation.plan(id, now, goal, accepted)
+    };
     Ok(Some(keeping_source(plan.with_phases(phases)).with_step_timeout(request.step_timeout)))
+}
+
+/// The user who asks for a repair while a member is `waiting` wants it to rejoin.
+fn nothing_to_repair(situation: &Situation<'_>, waiting: &[FailedPrimary]) -> Result<Option<Plan>, Refusal> {
+    let Some((pod, why)) = waiting.iter().find_map(|one| Some((&one.pod, failover::can_start(situation, one).err()?)))
+    else {
+        return Ok(None);
+    };
+    let rebuild = kubectl("stateful rebuild {} -n {}", &[pod, situation.namespace()]);
+    let objection = Rule::Node.transient(why).limit(format!("{pod} must be able to start"));
+    Err(Refusal {
+        operation: format!("{}, rejoin of {pod}", situation.display()),
+        objections: vec![objection.hint(format!("wait for that, or give {pod} a new volume: `{rebuild}`"))],
+    })
 }
 
 fn summary(situation: &Situation<'_>, to: &PodName, fenced: Option<&FailedPrimary>) -> String {
@@ -105,7 +134,7 @@ fn promotion_phase(situation: &Situation<'_>, to: &PodName, mut steps: Vec<Step>
 }
 
 /// A repair runs only while its primary has that role, and is not reverted.
-fn guard(mut step: Step, primary: &PodName) -> Step {
+pub(super) fn guard(mut step: Step, primary: &PodName) -> Step {
     step.requires.push(Check::Roles(RolesHave::Primary(primary.clone())));
     if !step.undo.is_final() {
         step.undo = Undo::NotNeeded { why: "a repair is never reverted".to_owned() };
@@ -117,23 +146,28 @@ fn other_members<'s>(situation: &'s Situation<'_>, primary: &PodName) -> impl It
     situation.database.rows.iter().filter(move |row| row.wanted && row.pod != *primary).map(|row| &row.pod)
 }
 
-/// The members that cannot respond before `fenced` has rejoined: all fenced ones, and those whose pods are not created (`OrderedReady`) or not
-/// scheduled (its taint).
-fn blocked_members(situation: &Situation<'_>, fenced: Option<&FailedPrimary>) -> Vec<PodName> {
-    if fenced.is_none() {
+/// The members that cannot respond before a fenced one has rejoined under `primary`: all fenced ones, and those whose pods are not created
+/// (`OrderedReady`).
+pub(super) fn blocked_members(situation: &Situation<'_>, primary: &PodName) -> Vec<PodName> {
+    let fenced: Vec<PodName> = failover::fenced_members(situation).map(|member| member.pod).collect();
+    if fenced.is_empty() || !situation.is_primary(primary) {
         return Vec::new();
     }
-    let fenced: Vec<PodName> = failover::fenced_members(situation).map(|member| member.pod).collect();
     let members = situation.database.rows.iter().map(|row| &row.pod);
-    members.filter(|pod| fenced.contains(pod) || situation.node_of(pod).is_none()).cloned().collect()
+    members.filter(|pod| fenced.contains(pod) || situation.pod(pod).is_none()).cloned().collect()
 }
 
-/// Refuses if one of the blocked members was promoted by the abandoned run: its data is still that of a primary.
-fn check_promoted(situation: &Situation<'_>, abandoned: &Run, fenced: &FailedPrimary) -> Option<Objection> {
-    let Goal::Promote { to, .. } = &abandoned.plan.goal else { return None };
-    let is_blocked = *to != fenced.pod && blocked_members(situation, Some(fenced)).contains(to);
-    (is_blocked && abandoned.has_started_point_of_no_return()).then(|| {
-        let measured = format!("{to} was promoted by run {}, and has no running pod", abandoned.plan.id);
+/// Refuses if one of the blocked members was promoted by the run that has fenced another one: its data is still that of a primary.
+fn check_promoted(
+    situation: &Situation<'_>,
+    fencing: &Run,
+    primary: &PodName,
+    fenced: &FailedPrimary,
+) -> Option<Objection> {
+    let Goal::Promote { to, .. } = &fencing.plan.goal else { return None };
+    let is_blocked = !situation.is_fenced(to) && blocked_members(situation, primary).contains(to);
+    (is_blocked && fencing.has_started_point_of_no_return()).then(|| {
+        let measured = format!("{to} was promoted by run {}, and has no running pod", fencing.plan.id);
         let limit = format!("{to} could start as a second primary once {} has rejoined", fenced.pod);
         Rule::RoleUnconfirmed
             .unknown(measured)
@@ -142,16 +176,16 @@ fn check_promoted(situation: &Situation<'_>, abandoned: &Run, fenced: &FailedPri
     })
 }
 
-/// Refuses if the primary has got new volumes since the abandoned run. Redis has no identifier that tells an empty master from one with
+/// Refuses if the primary has got new volumes since the run that has fenced a member. Redis has no identifier that tells an empty master from one with
 /// the data, and a resync replaces everything.
 fn check_same_volumes(
     situation: &Situation<'_>,
-    abandoned: &Run,
+    fencing: &Run,
     to: &PodName,
     fenced: &FailedPrimary,
 ) -> Option<Objection> {
-    (!situation.has_planned_claims(&abandoned.plan, situation.pod(to)?)).then(|| {
-        let measured = format!("{to} has new PVCs since run {}, and may have started empty", abandoned.plan.id);
+    (!situation.has_planned_claims(&fencing.plan, situation.pod(to)?)).then(|| {
+        let measured = format!("{to} has new PVCs since run {}, and may have started empty", fencing.plan.id);
         let rule = format!("the fenced {} may have the only copy of the data", fenced.pod);
         Rule::EmptyPrimary
             .unknown(measured)
@@ -160,15 +194,17 @@ fn check_same_volumes(
     })
 }
 
-fn engine_steps(
+/// Lets the engine attach all members but the `blocked` ones, and plan the rejoin of `fenced`.
+pub(super) fn engine_steps(
     situation: &Situation<'_>,
     primary: &MemberServer,
-    fenced: Option<&FailedPrimary>,
+    (fenced, blocked): (Option<&FailedPrimary>, &[PodName]),
     has_leftovers: bool,
 ) -> Option<Promotion> {
-    let (to, blocked) = (primary.name(), blocked_members(situation, fenced));
-    let has_other_primary = situation.topology.primaries().any(|member| member.pod != to);
-    if has_other_primary || !situation.topology.has_manual_roles() || !check_roles_known(situation, &blocked).is_empty()
+    let to = primary.name();
+    let has_other_primary =
+        situation.topology.primaries().any(|member| member.pod != to && !blocked.contains(&member.pod));
+    if has_other_primary || !situation.topology.has_manual_roles() || !check_roles_known(situation, blocked).is_empty()
     {
         return None;
     }
@@ -185,17 +221,12 @@ fn engine_steps(
 
 /// Plans a repair without steps of the engine. Either the roles do not allow one, or a failover manager attaches the
 /// replicas itself: then only the preparations of the abandoned run are reverted, such as a priority.
-fn common_steps(
-    situation: &Situation<'_>,
-    primary: &MemberServer,
-    fenced: Option<&FailedPrimary>,
-    abandoned: Option<&Run>,
-) -> Option<Promotion> {
+fn common_steps(situation: &Situation<'_>, primary: &MemberServer, abandoned: Option<&Run>) -> Option<Promotion> {
     let to = &primary.name();
     if !situation.is_primary(to) {
         return None;
     }
-    let mut objections = check_roles_known(situation, &blocked_members(situation, fenced));
+    let mut objections = check_roles_known(situation, &blocked_members(situation, to));
     let others = situation.topology.primaries().filter(|member| member.pod != *to && !situation.is_sharded());
     objections.extend(others.map(|other| {
         let measured = format!("{to} and {} both accept writes", other.pod);

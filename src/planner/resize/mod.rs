@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use super::objections::{check_not_deleting, check_required_reads, check_rollout};
 use super::{Action, Restart, Schedule, Situation};
 use crate::model::{Claim, ClaimPolicy, ClaimTemplate, Objection, PodName, Rule};
-use crate::phrase::{kubectl, list, quantity};
+use crate::phrase::{list, quantity};
 use crate::plan::{
     AppliedWhen, Effect, Goal, OnFailure, Phase, Plan, RecreateStage, Recreation, ResizeEffect, Resized, RestartKind,
     Reversal, RunId, Step, StorageChange, Timeout, Undo,
@@ -208,7 +208,7 @@ pub fn storage_notes(situation: &Situation<'_>, kind: RestartKind, storage: &Sto
     let mut notes: Vec<String> =
         skipped.map(|claim| format!("the orphaned pvc/{} is not changed", claim.meta.name)).collect();
     if kind == RestartKind::Migration {
-        let finish = kubectl("stateful migrate {} --finish -n {}", &[&set.meta.name, &set.meta.namespace]);
+        let finish = situation.cleanup_command();
         notes.push(format!("the old volumes are kept until `{finish}`"));
         notes.extend(
             volume

@@ -59,11 +59,7 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
         notes.extend(sessions_note(row));
         notes.extend(claim_notes(situation, row, &removal, request));
         notes.extend(situation.retained_volumes(&row.pod).iter().map(|volume| {
-            format!(
-                "keeps pv/{} from a migration: `{}` deletes it",
-                volume.meta.name,
-                kubectl("stateful migrate {} --finish -n {}", &[&row.pod, &set.meta.namespace])
-            )
+            format!("keeps pv/{} from a migration: `{}` deletes it", volume.meta.name, situation.cleanup_command())
         }));
         phases.extend(removal_phases(situation, request, row, removal, to));
     }

@@ -328,7 +328,19 @@ fn check_pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
         } else {
             format!("{} still exists, although its ordinal is out of range", row.pod)
         };
-        Some(Rule::MembersChanging.transient(measured).limit("members are removed one at a time"))
+        let objection = Rule::MembersChanging.transient(measured).limit("members are removed one at a time");
+        Some(
+            match situation
+                .node_of(&row.pod)
+                .filter(|node| row.state == PodState::Terminating && situation.is_silent(node))
+            {
+                Some(node) => objection.hint(format!(
+                    "only if node/{node} is off, remove the pod: `{}`",
+                    situation.force_deletion(&row.pod)
+                )),
+                None => objection,
+            },
+        )
     });
     not_ready.chain(being_removed).collect()
 }

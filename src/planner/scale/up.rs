@@ -6,17 +6,15 @@ use super::down::{claim_deletion_note, delete_claim_step, remaining_claims_kept}
 use super::objections::scale_down_objections;
 use crate::analyze::facts::{OrphanedClaim, Rollout};
 use crate::analyze::{is_primary_label, is_replica_label};
-use crate::engine::{Addition, AdditionRequest, OldVolume};
-use crate::model::{
-    Code, Known, Objection, ObjectionKind, Overrides, PodName, Role, Rule, Severity, Verdict, fence_taint,
-};
+use crate::engine::{Addition, AdditionRequest, OldVolume, Rebuild};
+use crate::model::{Code, Known, Objection, ObjectionKind, Overrides, PodName, Role, Rule, Severity, Verdict};
 use crate::phrase::list;
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, MemberIs, ObjectRef, Phase, Plan, RunId, SafeTo, SetHas, Step, Timeout, Undo,
-    When,
+    AppliedWhen, Check, Effect, Goal, HelperVolumes, MemberIs, ObjectRef, Phase, Plan, RunId, SafeTo, SetHas, Step,
+    Timeout, Undo, When,
 };
 use crate::planner::promote::{self, clients};
-use crate::planner::{Refusal, Situation, gitops};
+use crate::planner::{Refusal, Situation, gitops, helper};
 
 /// Timeout for a new member to start and to receive its data.
 const JOIN_TIMEOUT: Timeout = Timeout::seconds(60 * 60);
@@ -63,9 +61,12 @@ pub fn scale_up(situation: &Situation<'_>, request: &ScaleUp, id: RunId, now: Ti
             servers: &servers,
             launch_settings: &request.launch_settings,
         };
-        let addition = situation.with_answers(|answers| situation.engine.addition(answers, &member));
+        let mut addition = situation.with_answers(|answers| situation.engine.addition(answers, &member));
+        let is_filled = !member.reuses_volume
+            && !addition.is_cloned_by_template
+            && fill(situation, &member, &mut addition, &mut plan.notes);
         let mut found = addition.objections.clone();
-        found.extend(check_template_role(situation));
+        found.extend(check_template_role(situation, is_filled));
         found.extend(check_orphaned(situation, &member, &orphaned, &addition.old_volume));
         found.retain(|objection| !objections.contains(objection));
         objections.extend(found);
@@ -85,6 +86,28 @@ pub fn scale_up(situation: &Situation<'_>, request: &ScaleUp, id: RunId, now: Ti
 
     plan.notes.extend(gitops::revert_notes(situation, request.to));
     Ok(plan.with_step_timeout(request.step_timeout))
+}
+
+/// Adds the steps that make the new volumes those of a replica, whatever the template does with empty ones. False if the engine has none.
+fn fill(
+    situation: &Situation<'_>,
+    member: &AdditionRequest<'_>,
+    addition: &mut Addition,
+    notes: &mut Vec<String>,
+) -> bool {
+    let Rebuild { objection: None, before, clone: Some(clone), after, note, .. } =
+        helper::plan_fill(situation, &member.name)
+    else {
+        return false;
+    };
+    let container = situation.server_container().unwrap_or_default();
+    let steps = helper::steps((&member.name, &container), (HelperVolumes::First, None), &clone);
+    let ready = Check::Set(SetHas::ReadyPods(situation.workload.replicas + member.added_before + 1));
+    addition.objections.retain(|one| one.rule != Rule::SelfJoin);
+    notes.extend(note);
+    addition.before.extend(before.into_iter().chain(steps));
+    addition.after.extend(helper::once([ready].into_iter().chain(clone.rejoined_when), after));
+    true
 }
 
 /// The addition of one ordinal: the PVCs, the engine's preparation, the scale-up, the engine's steps, the wait.
@@ -167,7 +190,7 @@ fn check_cluster(situation: &Situation<'_>) -> Vec<Objection> {
 }
 
 /// Refuses a template that may start a primary or a cluster. Where a database has several StatefulSets, one of them usually does.
-fn check_template_role(situation: &Situation<'_>) -> Option<Objection> {
+fn check_template_role(situation: &Situation<'_>, is_filled: bool) -> Option<Objection> {
     let set = situation.workload;
     let has_label =
         |is_role: fn(&str, &str) -> bool| set.template.labels.iter().any(|(key, value)| is_role(key, value));
@@ -176,7 +199,7 @@ fn check_template_role(situation: &Situation<'_>) -> Option<Objection> {
     let is_for_primary = has_label(is_primary_label) || (is_one_of_several && !is_for_replicas);
     let risk = (is_for_primary && situation.topology.has_manual_roles())
         .then_some("may start a second primary")
-        .or_else(|| situation.engine.addition.risk.filter(|_| !is_for_replicas))?;
+        .or_else(|| situation.engine.addition.risk.filter(|_| !is_for_replicas && !is_filled))?;
     let measured = format!("the template of {} {risk}", set.display());
     let hint = if is_one_of_several && situation.topology.has_manual_roles() {
         "scale up the StatefulSet of the replicas"
@@ -210,13 +233,12 @@ fn check_orphaned(
     let names: Vec<String> = orphaned.iter().map(|one| format!("pvc/{}", one.claim.name)).collect();
     let refuse = |kind, why: &str| {
         let measured = format!("{pod} would start with the old data on {}: {why}", list(&names));
-        Rule::StaleVolume.objection(kind, measured).hint(
-            "pass --delete-pvcs to delete that data and start it empty; its template must then join it to the others",
-        )
+        Rule::StaleVolume
+            .objection(kind, measured)
+            .hint("pass --delete-pvcs to delete that data and give it new volumes")
     };
-    let fence = fence_taint(&situation.workload.meta.namespace, pod);
-    if situation.snapshot.nodes.iter().flat_map(|node| &node.taints).any(|taint| taint.key == fence) {
-        return Some(refuse(ObjectionKind::Permanent, "it is a fenced primary, and would accept writes again"));
+    if situation.is_fenced(pod) {
+        return Some(refuse(ObjectionKind::Permanent, "it is a fenced former primary, which cannot start"));
     }
     let bound = orphaned.iter().filter(|one| one.claim.phase == "Bound").count();
     let why = match old_volume {

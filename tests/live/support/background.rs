@@ -40,20 +40,10 @@ impl BackgroundLoops<'_> {
         self.send(client, statement, 0.1, cases, "acknowledged");
     }
 
-    /// Starts test writes on a member, like [`Self::try_writes`]. The cases print the time of a write, which must come from the server, the member
-    /// and 0 or 1.
+    /// Starts test writes on a member. The cases print a line for `/tmp/seen`: the time of a write, which must come from the server, the member, and
+    /// 0 if it accepted the write or 1 if it is read-only. `pause` is in seconds.
     pub(crate) fn try_writes_on(&self, client: &str, statement: &str, pause: f32, cases: &str) {
         self.send(client, statement, pause, cases, "seen");
-    }
-
-    /// Starts test writes on every member. `/tmp/seen` gets a line for each: the member, and 0 if it accepted the write or 1 if it is read-only;
-    /// no line if it did not respond. `pause` is in seconds.
-    pub(crate) fn try_writes(&self, members: [&str; 3], write: &str, pause: f32) {
-        let members = members.join(" ");
-        self.begin(&format!(
-            "for pod in {members}; do line=$({write} 2>&1) && echo $pod 0 >>/tmp/seen || \
-             case $line in *read-only*) echo $pod 1 >>/tmp/seen ;; esac; done; sleep {pause}"
-        ));
     }
 
     /// The same for PostgreSQL, in a table `tried`, without waiting for standbys.

@@ -83,6 +83,22 @@ impl Running {
         self.output().contains(words)
     }
 
+    /// Takes the default of a menu, waits for the question, and types `y` or the word that it asks for.
+    #[track_caller]
+    pub(crate) fn confirm(&mut self) {
+        let mut has_chosen = false;
+        let word = eventually("a question", || {
+            let output = self.output();
+            if output.contains("member to promote") && !std::mem::replace(&mut has_chosen, true) {
+                self.answer("");
+            }
+            assert!(!output.contains("refused"), "{output}");
+            let word = output.split_once(" to confirm this").and_then(|(before, _)| before.rsplit(' ').next());
+            word.or(output.contains("[y/N]").then_some("y")).map(str::to_owned).ok_or(output)
+        });
+        self.answer(&word);
+    }
+
     /// Types a line and Enter.
     pub(crate) fn answer(&mut self, line: &str) {
         let keyboard = self.child.stdin.as_mut().expect("a terminal");

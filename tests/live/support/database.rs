@@ -4,16 +4,18 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
+use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
 use super::{
-    BackgroundLoops, CommandResult, Namespace, codes, command, eventually, find_split_brain, log, proves, rows, run,
-    spawn, workload,
+    BackgroundLoops, CommandResult, Namespace, Node, Running, codes, command, eventually, find_split_brain, log,
+    print_screen, proves, rows, run, spawn, workload,
 };
 use crate::failover::{freeze, thaw};
 
 /// The differences between engines. Commands run in a shell.
+#[derive(Clone, Copy)]
 pub(crate) struct Engine {
     /// The name of the manifest and of the container.
     name: &'static str,
@@ -34,7 +36,7 @@ pub(crate) struct Engine {
 pub(crate) const POSTGRES: Engine = Engine {
     name: "postgres",
     set: "db",
-    image: "postgres:17",
+    image: "library/postgres:17",
     server: "postgres",
     setup: "psql -U postgres -c 'CREATE TABLE written (n bigint)'",
     client: "env PGPASSWORD=not-a-secret psql -U postgres -XAtq",
@@ -45,7 +47,7 @@ pub(crate) const POSTGRES: Engine = Engine {
 pub(crate) const REDIS: Engine = Engine {
     name: "redis",
     set: "redis",
-    image: "redis:7",
+    image: "library/redis:7",
     server: "redis-server",
     setup: "true",
     client: "env REDISCLI_AUTH=not-a-secret redis-cli",
@@ -56,13 +58,24 @@ pub(crate) const REDIS: Engine = Engine {
 pub(crate) const MARIADB: Engine = Engine {
     name: "mariadb",
     set: "maria",
-    image: "mariadb:10.11",
+    image: "library/mariadb:10.11",
     server: "mariadbd",
     setup: "MYSQL_PWD=not-a-secret mysql -u root -e \"CREATE DATABASE shop; CREATE TABLE shop.written (n BIGINT PRIMARY KEY); \
             CREATE USER app@'%' IDENTIFIED BY 'app'; GRANT ALL ON shop.* TO app@'%'\"",
     client: "env MYSQL_PWD=app mysql -u app -BN -D shop",
     write: "INSERT INTO written VALUES ($n); SELECT $n;",
     read: "SELECT n FROM written;",
+};
+
+pub(crate) const MYSQL: Engine =
+    Engine { name: "mysql", set: "my", image: "library/mysql:9", server: "mysqld", ..MARIADB };
+
+/// The manifest of Redis, with another image.
+pub(crate) const VALKEY: Engine = Engine {
+    image: "valkey/valkey:8",
+    server: "valkey-server",
+    client: "env REDISCLI_AUTH=not-a-secret valkey-cli",
+    ..REDIS
 };
 
 /// A running database. In command lines, `SET` stands for the name of its StatefulSet.
@@ -76,28 +89,55 @@ pub(crate) struct Database {
 impl Database {
     /// Starts the members, and a pod that writes to every member: a second primary would acknowledge writes that are lost later.
     pub(crate) fn start(engine: Engine, test: &str) -> Self {
+        Self::start_on(engine, "local-path", test)
+    }
+
+    /// Like [`Self::start`], with volumes of this StorageClass.
+    pub(crate) fn start_on(engine: Engine, class: &str, test: &str) -> Self {
         // Redis notices an unresponsive master only after this time.
         let manifest = workload(engine.name)
+            .replace(REDIS.image, engine.image)
+            .replace("storageClassName: local-path", &format!("storageClassName: {class}"))
             .replace("'appendonly yes'", "'appendonly yes' 'repl-timeout 8' 'repl-ping-replica-period 1'");
         Self::install(engine, test, |namespace| namespace.apply(&manifest))
     }
 
     /// Like [`Self::start`], with another way to create the objects.
     pub(crate) fn install(engine: Engine, test: &str, create: impl FnOnce(&Namespace)) -> Self {
-        let Engine { name, set, image, setup, client, write, .. } = engine;
+        let Engine { name, set, image, setup, .. } = engine;
         let database = Self { namespace: Namespace::new(&format!("{set}-{test}")), engine, failovers: Cell::new(0) };
-        database.kubectl(&format!("run client --image=docker.io/library/{image} --command -- sleep infinity"));
         create(&database.namespace);
         database.wait_for_primary();
+        // Away from the first primary, whose node may fail.
+        let node = database.namespace.field(&format!("pod/{set}-2"), "{.spec.nodeName}");
+        let placement = format!(r#"--overrides={{"spec":{{"nodeName":"{node}"}}}}"#);
+        database.kubectl(&format!("run client --image=docker.io/{image} {placement} --command -- sleep infinity"));
         database.namespace.exec_in(&format!("{set}-0"), name, &["sh", "-c", setup]).ok();
         database.kubectl("wait pod/client --for=condition=Ready");
-        database.client().begin(&format!(
+        database.start_client();
+        database
+    }
+
+    /// Starts to write to every member.
+    pub(crate) fn start_client(&self) {
+        let Engine { set, client, write, .. } = self.engine;
+        self.client().begin(&format!(
             "for pod in {set}-{{0,1,2}}; do n=${{EPOCHREALTIME/./}}; \
              if [ \"$(timeout 2 {client} -h $pod.{set} <<<\"{write}\")\" = $n ]; \
              then echo $n >>/tmp/acknowledged; echo $pod 0; else echo $pod 1; fi >>/tmp/seen; done; read -t 1.2 -u 8"
         ));
-        database.client().until_written(1);
-        database
+        self.client().until_written(1);
+    }
+
+    pub(crate) fn stop_client(&self) {
+        self.client().end();
+    }
+
+    /// Writes in the pod of the first member, and records that as acknowledged.
+    pub(crate) fn write_once(&self) {
+        let Engine { client, write, .. } = self.engine;
+        self.sh(&self.pod(0), &format!("n=1; echo \"{write}\" | {client} -h 127.0.0.1"));
+        self.client().run("echo 1 >>/tmp/acknowledged");
     }
 
     fn client(&self) -> BackgroundLoops<'_> {
@@ -173,6 +213,65 @@ impl Database {
         thaw(&frozen);
     }
 
+    /// The node of the first member. Its failure may lose the last write.
+    pub(crate) fn node_to_fail(&self) -> Node {
+        self.failovers.set(self.failovers.get() + 1);
+        self.node_of(0)
+    }
+
+    pub(crate) fn node_of(&self, ordinal: u32) -> Node {
+        Node::new(&self.namespace.field(&format!("pod/{}", self.pod(ordinal)), "{.spec.nodeName}"))
+    }
+
+    pub(crate) fn pod(&self, ordinal: u32) -> String {
+        format!("{}-{ordinal}", self.engine.set)
+    }
+
+    /// Runs a script in the container of a member.
+    #[track_caller]
+    pub(crate) fn sh(&self, pod: &str, script: &str) {
+        self.namespace.exec_in(pod, self.engine.name, &["sh", "-c", script]).ok();
+    }
+
+    /// Waits until the client has written this number of rows more.
+    #[track_caller]
+    pub(crate) fn until_written(&self, more: usize) {
+        self.client().until_written(more);
+    }
+
+    /// Starts the record of the client anew.
+    pub(crate) fn forget_writes(&self) {
+        self.client().run(": >/tmp/seen; : >/tmp/acknowledged");
+    }
+
+    /// Waits until `status` prints a command with this text, and returns that.
+    #[track_caller]
+    pub(crate) fn suggested(&self, text: &str) -> String {
+        eventually(text, || {
+            let screen = self.namespace.screen(self.engine.set);
+            let command = self.printed(&screen, text).ok_or_else(|| screen.clone())?;
+            print_screen(&screen);
+            Ok(command)
+        })
+    }
+
+    /// The arguments of the last command on a screen that has this text, without the namespace.
+    pub(crate) fn printed(&self, screen: &str, text: &str) -> Option<String> {
+        let end = format!(" -n {}", self.namespace.name);
+        let commands =
+            screen.split("kubectl stateful ").skip(1).filter_map(|rest| Some(rest.lines().next()?.split_once(&end)?.0));
+        commands.filter(|command| command.contains(text)).last().map(str::to_owned)
+    }
+
+    /// Types a command at a terminal, once, and confirms its plan. Returns how long it ran from then on.
+    #[track_caller]
+    pub(crate) fn type_command(&self, line: &str) -> (CommandResult, Duration) {
+        let mut running = Running::at_terminal(&self.namespace, &[&self.expand(line)]);
+        running.confirm();
+        let confirmed = Instant::now();
+        (running.end(), confirmed.elapsed())
+    }
+
     pub(crate) fn report(&self) -> Value {
         self.namespace.report(self.engine.set, &[])
     }
@@ -191,7 +290,9 @@ impl Database {
         let report = self.report();
         let findings = report["findings"].as_array().expect("findings").iter();
         let findings = findings.filter(|finding| wanted.iter().any(|code| finding["code"] == *code));
-        let lines: BTreeSet<&str> = findings.filter_map(|finding| finding["next"].as_str()).collect();
+        let lines: BTreeSet<&str> = findings
+            .filter_map(|finding| finding["next"].as_str().or(finding["options"][0]["command"].as_str()))
+            .collect();
         for line in &lines {
             if let Some(arguments) = line.strip_prefix("kubectl stateful ") {
                 // On a busy machine, a probe that times out causes a refusal.
@@ -213,7 +314,7 @@ impl Database {
                 && report["head"]["primaries"]["value"][0].is_string()
                 && rows(report).iter().filter(replicates).count() == 2
         });
-        let leftovers = ["unfinished-run", "run-leftover"];
+        let leftovers = ["unfinished-run", "run-leftover", "member-fenced"];
         assert!(!codes(&report).iter().any(|code| leftovers.contains(code)), "{}", super::short(&report));
         report["head"]["primaries"]["value"][0].as_str().expect("a primary").to_owned()
     }

@@ -27,7 +27,7 @@ pub(crate) use background::{BackgroundLoops, find_split_brain};
 pub(crate) use cases::{Case, FAULTS, cases};
 pub(crate) use change::Running;
 pub(crate) use cluster::{ClusterObject, Node, enable_snapshots, network_volumes};
-pub(crate) use database::{Database, Engine, MARIADB, POSTGRES, REDIS};
+pub(crate) use database::{Database, Engine, MARIADB, MYSQL, POSTGRES, REDIS, VALKEY};
 pub(crate) use faulty_client::FaultyClient;
 pub(crate) use proxy::{Fault, KubectlProxy, Proxy};
 pub(crate) use read_set::with_read_set;

@@ -86,11 +86,14 @@ fn stuck_rollout() -> Scene {
     scene
 }
 
-/// The taint of an abandoned failover.
+/// The fence of a failover, and the taint of an abandoned migration.
 fn fenced() -> Scene {
     let scene = postgres();
-    let key = kubectl_stateful::model::fence_taint(&"shop".into(), &"db-0".into());
-    scene.patch("nodes/node-1", json!({"spec": {"taints": [{"key": key, "value": "db-0", "effect": "NoSchedule"}]}}));
+    crate::promotions::fence(&scene, "db-0");
+    let value = kubectl_stateful::model::relocation_taint_value(&"shop".into(), "db");
+    let taint =
+        json!({"key": "kubectl-stateful.io/migrating-20260101-030000-000", "value": value, "effect": "NoSchedule"});
+    scene.patch("nodes/node-2", json!({"spec": {"taints": [taint]}}));
     scene
 }
 

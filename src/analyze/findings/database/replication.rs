@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use itertools::Itertools;
+
 use super::responses::first_sync;
 use super::scaled_away::external_source;
 use super::slots;
@@ -10,7 +12,9 @@ use crate::analyze::facts::leadership::{
     Divergence, Leadership, ReplicationState, is_disconnected, is_leader, is_receiving,
 };
 use crate::analyze::{Criteria, names};
-use crate::model::{Code, DATABASE_ANNOTATION, Finding, Form, Member, Role, Severity, Topology, Variant, Wording};
+use crate::model::{
+    Code, DATABASE_ANNOTATION, Finding, Form, Member, Request, Role, Severity, Topology, Variant, Wording,
+};
 use crate::phrase;
 
 struct ReplicationCheck<'s, 'a> {
@@ -55,13 +59,9 @@ fn stale_primary(primaries: &[&Member]) -> Option<Finding> {
     let predicate = "is a second primary";
     let evidence = format!("{} was promoted later (timeline {}), and has the replicas", new.pod, new.timeline?);
     is_stale.then(|| {
-        Finding::new(Severity::Critical, Code::StalePrimary, &old.pod, predicate).evidence(evidence)
+        Finding::new(Severity::Critical, Code::StalePrimary, &old.pod, predicate)
+            .evidence(evidence)
             .why("each accepts writes that the other does not have")
-            .option(
-                format!("if {0} was promoted on purpose, move the Services and clients away from {1}, save what was written to it, then rewind or re-clone it from {0}", new.pod, old.pod),
-                None,
-            )
-            .option(format!("otherwise keep {}: save what was written to {}, then re-clone the others", old.pod, new.pod), None)
     })
 }
 
@@ -76,6 +76,19 @@ impl ReplicationCheck<'_, '_> {
             "{why}; if the StatefulSets of {} are separate databases, give each its own value of the annotation {DATABASE_ANNOTATION}",
             database.grouped_by
         ))
+    }
+
+    /// Offers to keep each of the primaries, with the data that it has.
+    fn with_choices(&self, finding: Finding, primaries: &[&Member]) -> Finding {
+        let set = self.database.first();
+        let keep = |finding: Finding, Member { pod, unshared, .. }: &&Member| {
+            let data = unshared.as_ref().map(|data| format!(", which has {data}")).unwrap_or_default();
+            let promote = set.plugin(Request::Promote { database: set.workload.name(), to: Some(pod.clone()) });
+            finding.option(format!("keep {pod}{data}"), promote)
+        };
+        // The one that was promoted last comes first.
+        let by_timeline = primaries.iter().sorted_by_key(|member| std::cmp::Reverse(member.timeline));
+        by_timeline.filter(|_| self.topology.has_manual_roles()).fold(finding, keep)
     }
 
     fn check_primaries(&self, findings: &mut Vec<Finding>) {
@@ -95,8 +108,10 @@ impl ReplicationCheck<'_, '_> {
                     "each accepts writes that the others do not have: first disconnect the clients from all but one";
                 let finding =
                     self.workload_finding(Severity::Critical, Code::TwoPrimaries, predicate).evidence(evidence);
-                findings.push(finding.variant(Variant::Independent).why(self.with_grouping_hint(why)));
-                findings.extend(stale_primary(primaries));
+                let finding = finding.variant(Variant::Independent).why(self.with_grouping_hint(why));
+                findings.extend(
+                    [finding].into_iter().chain(stale_primary(primaries)).map(|one| self.with_choices(one, primaries)),
+                );
             }
             Leadership::None => {
                 let members = self.topology.members.len();

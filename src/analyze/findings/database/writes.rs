@@ -124,7 +124,7 @@ fn find_former_primary(
         );
         return Some(finding.why(format!("{pod} may have the only copy of the data")).option(action, None));
     }
-    let (_, service) = selected?;
+    let (_, service) = selected.filter(|_| !former.is_fenced())?;
     let name = service.meta.name.as_str();
     let predicate = "may be the former primary";
     let evidence = format!("service/{name} selects it, but the primary is {primary}");

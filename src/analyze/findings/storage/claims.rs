@@ -45,7 +45,7 @@ fn check_claim(
     if claim.meta.deleting.is_some() {
         findings.push(terminating_finding(context, ordinal, pvc));
     } else if claim.phase == "Lost" {
-        findings.push(lost_finding(ordinal, pvc, claim));
+        findings.extend((!ordinal.is_fenced()).then(|| lost_finding(ordinal, pvc, claim)));
     } else if claim.phase == "Pending" {
         findings.extend(check_pending(context, pvc, claim));
     } else {
@@ -74,6 +74,12 @@ fn terminating_finding(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, p
         format!("is terminating and will be deleted{used}"),
     );
     match pvc.volume {
+        Some(volume) if volume.is_fenced() => finding
+            .why(format!(
+                "pv/{} is kept, but that ends the fence: {} then starts on an empty volume, possibly as a primary",
+                volume.meta.name, ordinal.name
+            ))
+            .option("do not bind that PV again: it has the data of a former primary", None),
         Some(volume) if volume.reclaim_policy == "Delete" => finding
             .why("its data is deleted with it unless the PV's policy is set to Retain first")
             .next(context.change(Change::RetainVolume(volume.name()))),

@@ -21,7 +21,10 @@ pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
     }
     for pvc in context.ordinals.iter().flat_map(|ordinal| &ordinal.claims) {
         report_released(context, pvc, findings);
-        let Some(claim) = pvc.claim.filter(|claim| claim.phase != "Lost") else { continue };
+        let Some(claim) = pvc.claim.filter(|claim| claim.phase != "Lost" && !pvc.volume.is_some_and(Volume::is_fenced))
+        else {
+            continue;
+        };
         match (pvc.volume, &claim.volume) {
             (Some(volume), _) => check_volume(context, pvc, claim, volume, findings),
             (None, Some(name)) => findings.push(
@@ -38,7 +41,11 @@ pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
 
 /// Reports the volumes that migrations have retained, also for members that were removed since.
 fn report_retained(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
-    for volume in context.index.retained_volumes(context.namespace()).iter().filter(|volume| volume.phase == "Released")
+    for volume in context
+        .index
+        .retained_volumes(context.namespace())
+        .iter()
+        .filter(|volume| volume.phase == "Released" && volume.reclaim_policy != "Delete")
     {
         let (Some(pod), Some(claim)) = (retained_member(context, volume), &volume.claim) else { continue };
         let data = RetainedData::of(volume, context.index.all_volumes());
@@ -54,7 +61,7 @@ fn report_retained(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
                 .evidence(evidence)
                 .qualifier(claim.name.as_str())
                 .why(why)
-                .next(context.plugin(Request::Finish(pod))),
+                .next(context.plugin(Request::Cleanup(context.workload.name()))),
         );
     }
 }
@@ -99,18 +106,9 @@ fn check_volume(
     findings.extend(check_run_taint(context, pvc, volume));
 }
 
-/// Reports a volume that a failover has fenced, or whose node a run blocks with a taint. That takes seconds, unless the run was interrupted.
+/// Reports a volume whose node a run blocks with a taint. That takes seconds, unless the run was interrupted.
 fn check_run_taint(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<Finding> {
     let finding = |predicate| volume_finding(Severity::Warning, Code::VolumeNodeTainted, pvc, volume, predicate);
-    if volume.is_fenced() {
-        return Some(
-            finding("is fenced by a failover".to_owned())
-                .why(
-                    "its pod would start as a second primary; the fence is lifted when it rejoins, so do not remove it",
-                )
-                .next(context.read(Verb::History, "{}", &[&context.workload.meta.name])),
-        );
-    }
     let (node, run) =
         context.index.nodes.candidates(volume).find_map(|node| Some((&node.meta.name, reach::blocking_run(node)?)))?;
     Some(

@@ -12,7 +12,8 @@ pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
     if !context.index.has_read(Resource::Nodes) {
         return;
     }
-    for node in context.ordinals.iter().filter_map(|ordinal| context.node_of(ordinal)) {
+    // The finding about a fenced member names its node: the remedies for a node would contradict its own.
+    for node in context.ordinals.iter().filter(|one| !one.is_fenced()).filter_map(|ordinal| context.node_of(ordinal)) {
         findings.extend(if node.is_ready() { check_pressure(node) } else { Some(not_ready(context, node)) });
     }
     for node in context.index.leftover_out_of_service_nodes() {
@@ -67,7 +68,7 @@ fn leftover_taint(context: &SetContext<'_>, node: &Node) -> Option<Finding> {
     let name = node.meta.name.as_str();
     let (since_note, next) = match node.out_of_service_for() {
         Some((namespace, pod)) if namespace == context.namespace() && context.workload.ordinal_of(pod).is_some() => {
-            (format!(" since {pod} was migrated off it"), context.plugin(Request::Finish(pod.into())))
+            (format!(" since {pod} was migrated off it"), context.plugin(Request::Cleanup(context.workload.name())))
         }
         Some(_) | None if context.ordinals.iter().any(|ordinal| ordinal.pinned_to() == Some(name)) => {
             (String::new(), context.change(Change::ReturnToService(node.name())))

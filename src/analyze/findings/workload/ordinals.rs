@@ -40,6 +40,22 @@ fn not_owned_finding(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, for
                 .why("do not delete it: it may be the running database; the StatefulSet neither counts nor replaces it")
                 .remedy(restore.remark("Services that select the present value lose it"))
         }
+        Some(owner)
+            if owner.name == context.workload.meta.name
+                && foreign.meta.deleting.is_some()
+                && foreign
+                    .node
+                    .as_ref()
+                    .and_then(|node| context.index.node(node.as_str()))
+                    .is_some_and(|node| !node.is_ready()) =>
+        {
+            finding(Severity::Critical, "belongs to a deleted StatefulSet, and is terminating on a node that is down")
+                .why("the StatefulSet cannot create its own pod while a pod of this name exists")
+                .option(
+                    "only if that machine is off, remove the pod",
+                    context.change(Change::ForceDeletePod(ordinal.name.clone())),
+                )
+        }
         owner => {
             let owner_note = owner.map_or_else(String::new, |owner| format!(" but by {} {}", owner.kind, owner.name));
             finding(Severity::Critical, &format!("is not controlled by this StatefulSet{owner_note}"))

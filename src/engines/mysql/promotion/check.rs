@@ -31,9 +31,6 @@ pub(in crate::engines::mysql) enum PromotionCheck {
     FullyReplicated {
         primary: String,
     },
-    Rejoined {
-        primary: String,
-    },
     NoErrant {
         primary: String,
     },
@@ -53,7 +50,6 @@ impl Condition for PromotionCheck {
             Self::ReadyToPromote { from, minimum } => ready_to_promote(pod, server, from, minimum, all),
             Self::AllTransactions => has_all_transactions(pod, None, server, all),
             Self::FullyReplicated { primary } => has_no_unreplicated_transactions(pod, server, primary, all),
-            Self::Rejoined { primary } => has_rejoined(pod, server, primary, all),
             Self::NoErrant { primary } => has_no_errant_transactions(pod, server, primary, all),
             Self::SemiSyncSource => holds_if(semi_sync::is_on(semi_sync::source_flag(server)), || {
                 format!("commits on {pod} do not wait for replicas")
@@ -156,16 +152,8 @@ fn has_no_unreplicated_transactions(
         Err(why) => Verdict::unknown(why),
         Ok(missing) if missing.is_empty() => Verdict::Holds,
         Ok(missing) => Verdict::broken(format!(
-            "{pod} has transactions that {primary} does not have, and must be re-cloned: {missing}"
+            "{pod} has transactions that {primary} does not have, and stays read-only without a source: {missing}"
         )),
-    }
-}
-
-/// Whether a failed primary replicates again, or stays read-only because it has unreplicated transactions.
-fn has_rejoined(pod: &str, server: &Server, primary: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
-    match unreplicated_transactions(pod, server, primary, probed_pods) {
-        Ok(missing) if !missing.is_empty() => is_fenced(pod, server),
-        Ok(_) | Err(_) => replicates_from(pod, server, primary, probed_pods),
     }
 }
 

@@ -22,6 +22,14 @@ done
 options=$(sql "SELECT CONCAT($options);")
 # An earlier attempt may have started replication.
 sql "$stop_replica;"
+# A clone has no history in its binary log. Without that of the primary, it would look as if it had skipped its own transactions.
+cloned=$(sql 'SELECT @@datadir;')/.kubectl-stateful-cloned
+if [ -e "$cloned" ]; then
+  state=$(tr -cd '0-9,-' <"$cloned")
+  has_binlog=$(sql "$set_read_only; SELECT @@log_bin;")
+  if [ -n "$state" ] && [ "$has_binlog" = 1 ]; then sql "RESET MASTER; SET GLOBAL gtid_binlog_state = '$state';"; fi
+  rm -f "$cloned"
+fi
 # MariaDB continues after its own last transaction.
 if [ "$family" = mariadb ]; then sql "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos;"; fi
 set_variables "$@"

@@ -36,7 +36,9 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
 }
 
 /// GTIDs are required everywhere: a position in the old primary's binary log is not valid in the binary log of another server.
-pub(super) fn check_gtids<'c>(members: impl Iterator<Item = (&'c MemberServer, &'c Server)> + Clone) -> Vec<Objection> {
+pub(in crate::engines::mysql) fn check_gtids<'c>(
+    members: impl Iterator<Item = (&'c MemberServer, &'c Server)> + Clone,
+) -> Vec<Objection> {
     let rule = "a replica can change its source only with GTIDs";
     let without_gtids = members.clone().filter(|(_, server)| server.executed_gtids().is_none());
     let by_position = members.filter(|(_, server)| server.channels.iter().any(|channel| !channel.by_gtid));

@@ -18,9 +18,10 @@ use crate::engine::{
     DataLoss, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect, Rejoin,
 };
 use crate::engines::mysql::channel::Channel;
+use crate::engines::mysql::operations;
 use crate::engines::mysql::server::Server;
 use crate::model::{Known, Objection, Probe, Rule, is_at};
-use crate::phrase::count;
+use crate::phrase::{count, kubectl};
 use crate::plan::{Step, Timeout};
 
 /// The ID of the probe for unreplicated transactions.
@@ -190,18 +191,16 @@ impl Failover<'_> {
             .map_or_else(|| steps::saved_credentials(to), |(member, _)| steps::credentials(member));
         let replicate =
             unreplicated.is_none().then(|| steps::rejoin(self.failed_primary, read_credentials, to, self.candidate));
-        let saves_credentials = replicate.is_some() && self.siblings.is_empty();
+        let saves_credentials = self.siblings.is_empty();
+        let delete_saved = (saves_credentials && replicate.is_some()).then(|| steps::delete_saved_credentials(to));
         let name = &to.pod.name;
-        let rejoin_note = match unreplicated {
-            Some(number) => format!(
-                "{from} restarts read-only and must be re-cloned: it has {} that {name} does not have",
-                transactions(number),
-            ),
-            None => format!(
-                "{from} restarts read-only, and replicates from {name} if {name} has all of its transactions; \
-                 otherwise it must be re-cloned: `kubectl stateful status` lists its unreplicated transactions"
-            ),
-        };
+        let rejoin_note = unreplicated.map(|number| {
+            let rebuild = kubectl("stateful rebuild {} -n {}", &[&from, &self.request.workload.meta.namespace]);
+            format!(
+                "{from} restarts read-only with {} that {name} does not have, and cannot replicate before `{rebuild}`",
+                transactions(number)
+            )
+        });
         let credentials_note =
             || format!("the replication credentials of {name} are saved in its data directory until {from} rejoins");
         let semi_sync_note = semi_sync_settings::failover_note(name, self.candidate, &self.siblings);
@@ -212,22 +211,42 @@ impl Failover<'_> {
             format!("enable the scheduled events on {name} afterwards, and disable them on {from}: {events}")
         });
         Promotion {
-            summary: describe_data_loss(from, name, &loss),
-            notes: [Some(rejoin_note), semi_sync_note, privileged_note, events_note].into_iter().flatten().collect(),
+            summary: describe_data_loss(from, name, &loss) + &self.errant_warning().unwrap_or_default(),
+            notes: [rejoin_note, semi_sync_note, privileged_note, events_note].into_iter().flatten().collect(),
             interim_notes: Vec::from_iter(saves_credentials.then(credentials_note)),
-            before: saves_credentials.then(|| steps::save_credentials(to, from)).into_iter().collect(),
+            before: saves_credentials.then(|| steps::save_credentials(to, to, from)).into_iter().collect(),
             promote: vec![steps::promote_without_primary(to, self.candidate, from)],
             after: self.siblings.iter().map(|(member, _)| steps::replicate_from(member, to, self.candidate)).collect(),
             loss: Some(loss),
+            limit_loss: self.limit_loss(),
             redirect: Redirect::AfterPromotion,
-            rejoin: Some(rejoin(
-                from,
-                to,
-                self.candidate,
-                replicate.into_iter().chain(saves_credentials.then(|| steps::delete_saved_credentials(to))).collect(),
-            )),
+            rejoin: Some(rejoin(from, to, self.candidate, replicate.into_iter().chain(delete_saved).collect())),
             ..Promotion::default()
         }
+    }
+
+    /// The size of transactions is not measured, so any limit allows none.
+    fn limit_loss(&self) -> Option<Rejoin> {
+        let (name, _) = self.candidate.logs.last()?.0.rsplit_once('.')?;
+        let operation =
+            if self.candidate.is_mariadb() { operations::LIMIT_DATA_LOSS_MARIADB } else { operations::LIMIT_DATA_LOSS };
+        let operation = operation.with(&[name, &self.candidate.received_and_executed_gtids()?.to_string()]);
+        Some(Rejoin::measuring(
+            self.failed_primary.pod.as_str(),
+            operation,
+            steps::helper_input(&self.request.candidate),
+        ))
+    }
+
+    /// Names the transactions that were written directly to the candidate. Its promotion makes them part of the database.
+    fn errant_warning(&self) -> Option<String> {
+        let own = |sibling: &Server| {
+            let extra = self.candidate.executed_gtids()?.difference(&sibling.executed_gtids()?)?;
+            let own = extra.difference(&extra.clone().without_origin(self.candidate.uuid(), self.candidate.id));
+            [self.candidate.own_missing_from(sibling), own].into_iter().flatten().find(|gtids| !gtids.is_empty())
+        };
+        let errant = self.siblings.iter().find_map(|(_, sibling)| own(sibling))?;
+        Some(format!("; {} has ERRANT transactions ({errant}), which all members then get", self.candidate_name()))
     }
 
     /// Returns the unreplicated transactions of the failed primary, as far as they could be measured.

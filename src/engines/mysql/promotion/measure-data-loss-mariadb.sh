@@ -1,7 +1,8 @@
 # Runs in the container of a MariaDB server that does not respond, and changes nothing. Prints the GTIDs from before its last
-# two binary log files, and the transactions in these files that come after $2. $1 base name of the binary log files.
+# two binary log files, and the transactions in these files that come after $2. $1 base name of the binary log files,
+# $3 the data directory if no server runs.
 set -eu
-dir=/var/lib/mysql
+dir=${3:-/var/lib/mysql}
 for process in /proc/[0-9]*; do
   cmdline=$(tr '\0' '\n' 2>/dev/null <"$process/cmdline") || continue
   case "${cmdline%%

@@ -19,7 +19,7 @@ mod eligibility;
 mod failover;
 mod repair;
 mod semi_sync_settings;
-mod steps;
+pub(super) mod steps;
 
 #[cfg(test)]
 mod tests;
@@ -29,6 +29,7 @@ use crate::engine::replication::{self, Replication};
 use crate::engine::{ProbeAnswers, Promotion, PromotionRequest, Redirect, SwitchoverPath};
 use crate::plan::Step;
 pub(super) use check::PromotionCheck;
+pub(super) use eligibility::check_gtids;
 pub(super) use failover::measure_data_loss;
 pub(super) use repair::repair;
 

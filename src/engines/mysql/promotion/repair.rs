@@ -72,6 +72,11 @@ pub(in crate::engines::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &Re
         }
     }
     repair.rejoin = request.fenced.map(|fenced| rejoin(fenced, to, primary, with_credentials.map(|(other, _)| *other)));
+    repair.interim_notes.extend(request.fenced.map(|FailedPrimary { pod, .. }| {
+        format!(
+            "{pod} cannot discard transactions: if it has unreplicated ones, it stays read-only until its `rebuild`"
+        )
+    }));
     if !repair.promote.is_empty() || !repair.after.is_empty() || repair.rejoin.is_some() {
         repair.objections.extend(check_gtids(all()));
     }

@@ -8,8 +8,8 @@ use crate::engine::{FailedPrimary, MemberServer, Promotion};
 use crate::engines::mysql::probed_pod::{ProbedPod, ProbedPods};
 use crate::engines::mysql::server::Server;
 use crate::engines::mysql::{group, operations};
-use crate::model::{Objection, Rule};
-use crate::plan::{AppliedWhen, Check, Effect, Operation, Process, Reversal, Step, Timeout, Undo, When};
+use crate::model::{ContainerName, Objection, PodName, Rule};
+use crate::plan::{AppliedWhen, Check, Effect, Operation, Process, Reversal, Step, Timeout, Undo};
 
 /// Timeout of a command that changes roles.
 const COMMAND_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -259,28 +259,28 @@ pub(super) fn start_read_only(server: &Server) -> Operation {
 }
 
 /// Builds the command that prints the replication credentials and connection options of a replica.
-pub(super) fn credentials(replica: &MemberServer) -> Process {
+pub(in crate::engines::mysql) fn credentials(replica: &MemberServer) -> Process {
     replica.process(operations::CREDENTIALS.with(&[]))
 }
 
 /// Builds the command that prints the credentials that `save-credentials.sh` saved.
-pub(super) fn saved_credentials(member: &MemberServer) -> Process {
+pub(in crate::engines::mysql) fn saved_credentials(member: &MemberServer) -> Process {
     member.process(operations::READ_SAVED_CREDENTIALS.with(&[]))
 }
 
-/// Saves the replication credentials of the only replica: its promotion deletes them, and no other member has them.
-pub(super) fn save_credentials(to: &MemberServer, from: &str) -> Step {
+/// Saves the replication credentials of the only replica on the primary `to`: its promotion or its rebuild deletes them.
+pub(in crate::engines::mysql) fn save_credentials(replica: &MemberServer, to: &MemberServer, from: &str) -> Step {
     let effect = Effect::Pipe {
-        from: credentials(to),
+        from: credentials(replica),
         into: to.process(operations::SAVE_CREDENTIALS.with(&[])),
-        description: format!("save the replication credentials of {} for {from}", name(to)),
+        description: format!("save the replication credentials on {} for {from}", name(to)),
     };
     let undo = Undo::by(delete_saved_effect(to), AppliedWhen::Idempotent, Vec::new());
     step(effect, AppliedWhen::Idempotent, Vec::new(), undo, COMMAND_TIMEOUT)
 }
 
 /// Deletes the saved replication credentials after the failed primary has rejoined.
-pub(super) fn delete_saved_credentials(to: &MemberServer) -> Step {
+pub(in crate::engines::mysql) fn delete_saved_credentials(to: &MemberServer) -> Step {
     let undo = Undo::NotNeeded { why: "the credentials are no longer needed".to_owned() };
     step(delete_saved_effect(to), AppliedWhen::Idempotent, Vec::new(), undo, COMMAND_TIMEOUT)
 }
@@ -290,34 +290,37 @@ fn delete_saved_effect(to: &MemberServer) -> Effect {
     to.command(description, operations::DELETE_SAVED_CREDENTIALS.with(&[]))
 }
 
-/// Makes the failed primary replicate from the new one once its pod runs again, unless it has unreplicated transactions.
+/// Makes the failed primary replicate from the new one once its pod runs again. The step fails if it has unreplicated transactions.
 pub(super) fn rejoin(failed: &FailedPrimary, read_credentials: Process, to: &MemberServer, server: &Server) -> Step {
     let from = failed.pod.as_str();
-    let description =
-        format!("{from} replicates from {}, or stays read-only because of unreplicated transactions", name(to));
-    let rejoined = PromotionCheck::Rejoined { primary: to.pod.name.clone() }.of(from, description);
+    let attach = attach_new_pod((&failed.pod, &failed.container), read_credentials, to, server);
+    Step { requires: vec![fenced(from), fully_replicated(from, to)], ..attach }
+}
+
+/// Makes a member replicate from the primary, in a pod that does not exist yet.
+pub(in crate::engines::mysql) fn attach_new_pod(
+    (member, container): (&PodName, &ContainerName),
+    read_credentials: Process,
+    to: &MemberServer,
+    server: &Server,
+) -> Step {
+    let replicates = PromotionCheck::ReplicatesFrom { primary: to.pod.name.clone() }
+        .of(member.as_str(), format!("{member} replicates from {}", name(to)));
     let (host, port) = (to.host.as_deref().unwrap_or_default(), server.variable("port").unwrap_or("3306"));
     let flags = semi_sync_settings::failed_primary_flags(server);
     let effect = Effect::PipeToNewPod {
         from: read_credentials,
-        member: failed.pod.clone(),
-        container: failed.container.clone(),
-        description: format!("make {from} replicate from {}{}", name(to), semi_sync_settings::describe(&flags)),
+        member: member.clone(),
+        container: container.clone(),
+        description: format!("make {member} replicate from {}{}", name(to), semi_sync_settings::describe(&flags)),
         operation: operations::DEMOTE.with(&demote_args(host, port, &flags)),
     };
-    Step {
-        when: When::UnlessApplied,
-        requires: vec![fenced(from), fully_replicated(from, to)],
-        effect,
-        applied_when: AppliedWhen::Observed(rejoined.clone()),
-        ensures: vec![rejoined],
-        undo: Undo::NotNeeded { why: "replicas always replicate from the current primary".to_owned() },
-        timeout: REPLICATION_TIMEOUT,
-    }
+    let undo = Undo::NotNeeded { why: "replicas always replicate from the current primary".to_owned() };
+    Step::observed(effect, replicates, undo, REPLICATION_TIMEOUT)
 }
 
 /// Builds the command that prints the input of the helper pod: version, `persisted_globals_load` and data directory.
-pub(super) fn helper_input(member: &MemberServer) -> Process {
+pub(in crate::engines::mysql) fn helper_input(member: &MemberServer) -> Process {
     member.process(operations::DESCRIBE.with(&[]))
 }
 

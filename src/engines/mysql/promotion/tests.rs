@@ -5,7 +5,7 @@ use crate::engine::{
 };
 use crate::engines::tests::{allow_running, probe_stdout, recorded};
 use crate::model::{Answer, Known, Objection, ObjectionKind, Pod, ProbeOutput, Rule, Verdict, Workload};
-use crate::plan::{Check, Effect, EngineCheck, ObjectRef, Step, Undo, When};
+use crate::plan::{Check, Effect, EngineCheck, ObjectRef, Step, Undo};
 
 fn member_server(name: &str) -> MemberServer {
     let pod = ObjectRef { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() };
@@ -36,7 +36,7 @@ fn promotion_with_siblings(siblings: &[&str], outputs: &[ProbeOutput], old_prima
         path: SwitchoverPath::Auto,
         unreachable: Vec::new(),
         restart_is_safe: false,
-        accepts_any_loss: false,
+        accepted_loss: None,
         verify_host: None,
         restart_backoff: Known::Value(0),
         replace_pod: None,
@@ -214,8 +214,8 @@ fn failed_primary(runs: bool, node_ready: bool) -> OldPrimary {
         pod: "db-0".into(),
         server: runs.then(|| member_server("db-0")),
         container: "main".into(),
-        claims: Vec::new(),
-        node: ObjectRef { name: "node-1".to_owned(), uid: "n1".into() },
+        volumes: Vec::new(),
+        node: Some("node-1".into()),
         node_ready,
     })
 }
@@ -239,7 +239,7 @@ fn a_failed_primary_is_configured_to_start_read_only() {
     let rejoin = promotion.rejoin.expect("a helper");
     assert_eq!(rejoin.rejoined_when.iter().map(ToString::to_string).collect::<Vec<_>>(), ["db-0 is read-only"]);
     let [step] = rejoin.after.as_slice() else { panic!("{:?}", rejoin.after) };
-    assert_eq!((step.effect.to_string().as_str(), step.when), ("make db-0 replicate from db-1", When::UnlessApplied));
+    assert_eq!(step.effect.to_string(), "make db-0 replicate from db-1");
     let needs: Vec<String> = step.requires.iter().map(ToString::to_string).collect();
     assert_eq!(needs, ["db-0 is read-only", "db-1 has all transactions of db-0"]);
 }
@@ -254,10 +254,12 @@ fn a_failed_primary_with_unreplicated_transactions_does_not_rejoin() {
     };
     let (note, steps) = plan_rejoin(&format!("before {ALL}\nlost {source}:4,{source}:5\n"));
     assert_eq!(steps, 0);
-    assert!(note.ends_with("must be re-cloned: it has 2 committed transactions that db-1 does not have"), "{note}");
+    assert!(
+        note.contains("2 committed transactions that db-1 does not have") && note.contains("rebuild db-0"),
+        "{note}"
+    );
     let (note, steps) = plan_rejoin(&format!("before {ALL}\nlost \n"));
-    assert_eq!(steps, 1);
-    assert!(note.contains("replicates from db-1 if db-1 has all of its transactions"), "{note}");
+    assert_eq!((steps, note.as_str()), (1, ""));
 }
 
 #[test]
@@ -266,7 +268,7 @@ fn the_only_replica_saves_the_replication_credentials_for_the_failed_primary() {
     let alone =
         allow_running(promotion_with_siblings(&[], &[answer(MY, "healthy", "db-1")], failed_primary(false, true)));
     assert_eq!(objections(&alone), []);
-    assert_eq!(descriptions(&alone.before), ["save the replication credentials of db-1 for db-0"]);
+    assert_eq!(descriptions(&alone.before), ["save the replication credentials on db-1 for db-0"]);
     let Undo::Reverse(reversal) = &alone.before[0].undo else { panic!("{:?}", alone.before[0].undo) };
     assert_eq!(reversal.effect.to_string(), "delete the saved replication credentials on db-1");
     assert!(
@@ -283,7 +285,7 @@ fn the_only_replica_saves_the_replication_credentials_for_the_failed_primary() {
     let source = ALL.split(':').next().expect("a source");
     let old_primary = probe_stdout("db-0", "mysql-remains", &format!("before {ALL}\nlost {source}:4\n"));
     let left = promotion_with_siblings(&[], &[answer(MY, "healthy", "db-1"), old_primary], failed_primary(true, true));
-    assert_eq!((descriptions(&left.before), left.notes.len()), (vec![], 1), "db-0 must not rejoin");
+    assert_eq!(descriptions(&left.before), descriptions(&alone.before), "its rebuild needs them");
     assert!(left.rejoin.expect("a helper").after.is_empty());
 }
 
@@ -318,14 +320,12 @@ fn a_failed_primary_rejoins_only_without_unreplicated_transactions() {
     };
     let judge = |code, number| judge_rejoin(code, "db-0", "db-1", &with(number));
     assert_eq!(judge("fully-replicated", 3), Verdict::Holds);
-    assert_eq!(judge("rejoined", 3), Verdict::not_yet("db-0 does not replicate from db-1 yet"));
+
     let rest = ALL.replace("1-3", "4-5");
-    let why = format!("db-0 has transactions that db-1 does not have, and must be re-cloned: {rest}");
-    assert_eq!((judge("fully-replicated", 5), judge("rejoined", 5)), (Verdict::broken(why), Verdict::Holds));
+    let why = format!("db-0 has transactions that db-1 does not have, and stays read-only without a source: {rest}");
+    assert_eq!(judge("fully-replicated", 5), Verdict::broken(why));
     let unresponsive = judge_rejoin("fully-replicated", "db-0", "db-1", &with(3)[..1]);
     assert_eq!(unresponsive, Verdict::unknown("db-1 does not respond (not queried)"));
-    let following = NAMES.map(|name| answer(MY, "healthy", name));
-    assert_eq!(judge_rejoin("rejoined", "db-1", "db-0", &following), Verdict::Holds);
 }
 
 #[test]
@@ -334,7 +334,7 @@ fn transactions_of_a_failed_mariadb_primary_are_looked_up_in_the_new_primarys_bi
         judge_rejoin("fully-replicated", pod, primary, &without_primary(MARIA, "orphaned", replacement))
     };
     assert_eq!(contained("db-2", "db-1", UNCHANGED), Verdict::Holds);
-    let why = "db-1 has transactions that db-2 does not have, and must be re-cloned: 0-100-8";
+    let why = "db-1 has transactions that db-2 does not have, and stays read-only without a source: 0-100-8";
     assert_eq!(contained("db-1", "db-2", UNCHANGED), Verdict::broken(why));
     // A higher number of another server proves nothing.
     let diverged = ("db-1", "gtid_binlog_state\t0-100-8", "gtid_binlog_state\t0-100-2,0-101-9");
@@ -454,8 +454,8 @@ fn a_repair_rejoins_a_fenced_primary_with_the_credentials_of_a_replica_or_the_sa
         pod: "db-2".into(),
         server: None,
         container: "main".into(),
-        claims: Vec::new(),
-        node: ObjectRef { name: "node-3".to_owned(), uid: "n3".into() },
+        volumes: Vec::new(),
+        node: Some("node-3".into()),
         node_ready: true,
     };
     let (pods, outputs, workload) =

@@ -59,7 +59,7 @@ fn plan_promotion(workload: &Workload, outputs: &[ProbeOutput], to: &str, old_pr
         path: SwitchoverPath::Auto,
         unreachable: Vec::new(),
         restart_is_safe: false,
-        accepts_any_loss: false,
+        accepted_loss: None,
         verify_host: None,
         restart_backoff: Known::Value(0),
         replace_pod: None,
@@ -185,8 +185,8 @@ fn failover_by(mut outputs: Vec<ProbeOutput>, loss_output: Option<&str>, node_re
         pod: "pg-0".into(),
         server: loss_output.map(|_| member_server("pg-0")),
         container: "patroni".into(),
-        claims: Vec::new(),
-        node: ObjectRef { name: "node-1".to_owned(), uid: "n1".into() },
+        volumes: Vec::new(),
+        node: Some("node-1".into()),
         node_ready,
     };
     crate::engines::tests::allow_running(plan_promotion(

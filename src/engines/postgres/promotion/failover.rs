@@ -13,7 +13,8 @@ use serde::Deserialize;
 
 use super::{Failover, eligibility, names, steps};
 use crate::engine::script::probe_argv;
-use crate::engine::{DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, Rejoin, answer};
+use crate::engine::{AcceptedLoss, DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, Rejoin, answer};
+use crate::engines::postgres::operations;
 use crate::engines::postgres::server::{Lsn, Server};
 use crate::engines::postgres::topology::ProbedPods;
 use crate::model::{Known, Objection, PodName, Probe, Rule, Verdict};
@@ -181,7 +182,7 @@ impl Failover<'_> {
         let clear_sync_standbys = self.blocks_commits().then(|| steps::set_synchronous_standby_names(to, ""));
         let mut rejoin = rejoin(from, to, self.candidate, &address, &self.slot(from));
         if let (Some(wal_end), Known::Value(commits), false) =
-            (self.candidate.wal_end(), &loss.transactions, self.request.accepts_any_loss)
+            (self.candidate.wal_end(), &loss.transactions, self.request.accepted_loss == Some(AcceptedLoss::Any))
         {
             rejoin.operation.arguments.extend([wal_end.to_string(), commits.to_string()]);
         }
@@ -199,9 +200,20 @@ impl Failover<'_> {
                 .collect(),
             verify_write: steps::verify_write(self.request, &address.1),
             loss: Some(loss),
+            limit_loss: self.limit_loss(),
             rejoin: Some(rejoin),
             ..Promotion::default()
         }
+    }
+
+    fn limit_loss(&self) -> Option<Rejoin> {
+        let limit = if let Some(AcceptedLoss::Bytes(limit)) = self.request.accepted_loss { limit } else { 0 };
+        let (timeline, limit) =
+            (self.candidate.timeline()?.to_string(), limit.min(i64::MAX.unsigned_abs()).to_string());
+        let operation =
+            operations::LIMIT_DATA_LOSS.with(&[self.candidate.settings.data_directory.as_deref()?, &timeline, &limit]);
+        let input = self.request.candidate.process(operations::WAL_END.with(&[]));
+        Some(Rejoin::measuring(self.failed_primary.pod.as_str(), operation, input))
     }
 
     /// Returns the unreplicated WAL and transactions, if measurable.

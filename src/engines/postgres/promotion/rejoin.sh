@@ -60,7 +60,7 @@ elif [ ! -e "$converted" ]; then
     bin=$(dirname "$(command -v pg_rewind)")
     find_timeline
     count_commits "$6"
-    way_out="save them, then abandon this run with \`undo --abandon\`, and discard them with \`promote --to ${2%%.*}\`"
+    way_out="\`rebuild\` keeps it, and \`promote --to ${2%%.*}\` discards them"
     if [ "$commits" -gt "$7" ]; then
       failed "the old primary has $commits UNREPLICATED TRANSACTIONS instead of the announced $7, so its volume is unchanged: $way_out"
     elif [ -z "$end" ]; then

@@ -8,6 +8,7 @@ use crate::engine::{MemberServer, ProbeAnswers, Promotion, RepairRequest};
 use crate::engines::postgres::server::Server;
 use crate::engines::postgres::topology::{ProbedPods, read_pods};
 use crate::model::{Objection, Rule, Verdict};
+use crate::phrase::kubectl;
 
 /// Returns the steps that are missing; `None` if a member does not respond.
 pub(in crate::engines::postgres) fn repair(
@@ -17,11 +18,18 @@ pub(in crate::engines::postgres) fn repair(
     let (to, name) = (&request.primary, request.primary.pod.name.as_str());
     let probed_pods = read_pods(answers.pods, answers.outputs);
     let (primary, standbys) = request.read_all(&probed_pods)?;
+    let (diverged, standbys): (Vec<_>, Vec<_>) = standbys
+        .into_iter()
+        .partition(|(_, server)| primary.fork_from(server).is_some_and(|fork| server.replay_lsn > Some(fork)));
+    let needs_rebuild = |(member, _): &(&MemberServer, &Server)| {
+        let rebuild = kubectl("stateful rebuild {} -n {}", &[&member.pod.name, &request.workload.meta.namespace]);
+        format!("{} has WAL that {name} lacks, and cannot replicate from it before `{rebuild}`", member.pod.name)
+    };
     let is_detached = |(member, server): &&(&MemberServer, &Server)| {
         primary.in_recovery || !is_streaming_from(&member.pod.name, server, primary, &probed_pods)
     };
     let detached: Vec<_> = standbys.iter().filter(is_detached).collect();
-    let mut repair = Promotion::default();
+    let mut repair = Promotion { notes: diverged.iter().map(needs_rebuild).collect(), ..Promotion::default() };
     if detached.is_empty() && !primary.in_recovery && !request.has_leftovers && request.fenced.is_none() {
         return Some(repair);
     }

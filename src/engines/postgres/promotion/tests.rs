@@ -65,8 +65,8 @@ impl Scene {
             pod: "db-0".into(),
             server: Some(member_server("db-0")),
             container: "postgres".into(),
-            claims: Vec::new(),
-            node: ObjectRef { name: "node-1".to_owned(), uid: "n1".into() },
+            volumes: Vec::new(),
+            node: Some("node-1".into()),
             node_ready,
         };
         self.promotion_by(OldPrimary::Failed(failed), SwitchoverPath::Auto, "postgres:17", Known::Value(0))
@@ -95,7 +95,7 @@ impl Scene {
             path,
             unreachable: Vec::new(),
             restart_is_safe: false,
-            accepts_any_loss: false,
+            accepted_loss: None,
             verify_host: Some("db-rw".to_owned()),
             restart_backoff,
             replace_pod: None,

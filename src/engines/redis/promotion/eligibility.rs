@@ -185,7 +185,7 @@ pub(super) fn check_role_saved<'m>(
 }
 
 /// Whether a file of a container is on a volume with a PVC.
-pub(super) fn is_on_pvc(workload: &Workload, container: &ContainerName, file: &str) -> bool {
+pub(in crate::engines::redis) fn is_on_pvc(workload: &Workload, container: &ContainerName, file: &str) -> bool {
     let container = workload.template.containers.iter().find(|one| one.name == *container);
     let mounts = container.map(|one| one.mounts.as_slice()).unwrap_or_default();
     let contains_file = |path: &str| {

@@ -26,7 +26,7 @@ use crate::model::{Known, Objection, Rule, Workload, is_at};
 use crate::plan::{AppliedWhen, Check, Effect, Reversal, RouteIs, Step, Timeout, Undo};
 
 /// Timeout for starting a helper pod and writing one line.
-const HELPER_POD_TIMEOUT: Timeout = Timeout::seconds(300);
+pub(in crate::engines::redis) const HELPER_POD_TIMEOUT: Timeout = Timeout::seconds(300);
 
 /// Returns the objections and steps for promoting a replica without its master.
 pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
@@ -256,7 +256,7 @@ pub(super) fn rejoin<'s>(
 }
 
 /// Makes the old master a replica as soon as it responds.
-fn demote(from: &str, to: &MemberServer, host: &str, port: &str) -> Step {
+pub(in crate::engines::redis) fn demote(from: &str, to: &MemberServer, host: &str, port: &str) -> Step {
     // Derive its DNS name from the candidate's: both are in the same Service.
     let domain = host.strip_prefix(to.pod.name.as_str()).unwrap_or_default();
     let description = format!("make {from} replicate from {} as soon as it responds", to.pod.name);

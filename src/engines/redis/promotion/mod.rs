@@ -28,6 +28,8 @@ use crate::engine::replication::{self, Replication};
 use crate::engine::{FailoverManager, ProbeAnswers, Promotion, PromotionRequest};
 use crate::model::{ContainerName, Known, Objection, PodName, Rule, Workload};
 pub(super) use check::PromotionCheck;
+pub(super) use eligibility::is_on_pvc;
+pub(super) use failover::{HELPER_POD_TIMEOUT, demote};
 pub(super) use repair::repair;
 pub(super) use sentinel_switchover::FENCE_REPLICAS;
 
@@ -109,7 +111,7 @@ pub(super) fn unsaved_role(
 ) -> Option<String> {
     let probed_pods = read_pods(answers.pods, answers.outputs);
     let server = probed_pods.named(pod.as_str())?.server()?;
-    if !server.file.as_ref().is_some_and(|file| eligibility::is_on_pvc(workload, container, file)) {
+    if !server.file.as_ref().is_some_and(|file| is_on_pvc(workload, container, file)) {
         return Some("it has no configuration file on a PVC".to_owned());
     }
     workload.role_variable().map(|name| format!("the pods start with fixed roles (environment variable {name})"))
@@ -124,7 +126,7 @@ pub(super) fn saved_as_master(
 ) -> Option<String> {
     let server = Server::read(answers.outputs, answers.pods.iter().find(|one| one.name() == *pod)?).ok()?;
     let names_no_master = !server.in_cluster && server.replicaof_lines.value() == Some(&0);
-    (names_no_master && eligibility::is_on_pvc(workload, container, server.file.as_ref()?))
+    (names_no_master && is_on_pvc(workload, container, server.file.as_ref()?))
         .then(|| "its configuration file has no replicaof; add that line".to_owned())
 }
 

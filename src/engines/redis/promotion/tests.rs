@@ -44,7 +44,7 @@ fn plan_promotion(workload: &Workload, outputs: &[ProbeOutput], from: (&str, Old
         path: SwitchoverPath::Auto,
         unreachable: Vec::new(),
         restart_is_safe: false,
-        accepts_any_loss: false,
+        accepted_loss: None,
         verify_host: None,
         restart_backoff: Known::Value(0),
         replace_pod: None,
@@ -224,8 +224,8 @@ fn failed_primary(pod: &str) -> FailedPrimary {
         pod: pod.into(),
         server: None,
         container: "redis".into(),
-        claims: Vec::new(),
-        node: ObjectRef { name: "node-1".to_owned(), uid: "n1".into() },
+        volumes: Vec::new(),
+        node: Some("node-1".into()),
         node_ready: true,
     }
 }

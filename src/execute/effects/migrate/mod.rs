@@ -22,7 +22,7 @@ use pods::Side;
 pub(in crate::execute) use retained::delete_volume;
 use swap::Direction;
 pub(in crate::execute) use swap::FinalCopy;
-pub(super) use volumes::replacement_claim;
+pub(super) use volumes::{BOUND_BY_CONTROLLER, RETRY_ANNOTATION, replacement_claim};
 
 /// A migration and the run that it belongs to.
 #[derive(Clone, Copy)]
@@ -135,16 +135,21 @@ impl Migration<'_> {
             }
             Stage::Finalize => {
                 complete!(self.rebind_claims(Direction::ToNew));
-                let may_lack_data = self.relocation.may_have_diverged
-                    || self.plan.accepts(Rule::Diverged)
-                    || self.plan.accepts(Rule::OwnWrites);
-                let data = if may_lack_data { RetainedData::Unique } else { RetainedData::Superseded };
-                self.retain_old_volumes(data).await?;
+                self.retain_old_volumes(self.old_data()).await?;
                 self.finalize().await?;
                 self.keep_cordon().await?;
             }
         }
         Ok(StageProgress::Done)
+    }
+
+    /// What the old volumes have once the member is in sync on the new ones.
+    fn old_data(&self) -> RetainedData {
+        match (self.plan.accepts(Rule::Diverged), self.relocation) {
+            (false, Relocation { was_fenced: true, .. }) => RetainedData::Replaced,
+            (false, Relocation { may_have_diverged: false, .. }) => RetainedData::Superseded,
+            (_, _) => RetainedData::Unique,
+        }
     }
 
     /// The gate pod of an abandoned migration, if the member is rebuilt. It may fence a former primary, so it stays until that has new volumes.

@@ -1,6 +1,6 @@
 //! Decides which volumes are deleted and which are retained after a migration or its undo.
 //!
-//! A volume that the member uses, or has used, is deleted only by `migrate --finish`.
+//! A volume that the member uses, or has used, is deleted only by `cleanup`.
 
 use k8s_openapi::api::core::v1::{PersistentVolume, VolumeNodeAffinity};
 use serde_json::{Value, json};
@@ -12,9 +12,10 @@ use super::volumes::{
     has_provisioner, replacement_claim,
 };
 use crate::cluster::{Cluster, ClusterError, Pv, Pvc, RequestMode};
-use crate::execute::effects::StageProgress;
+use crate::execute::effects::{StageProgress, fence};
 use crate::model::{
-    HELPER_LABEL, RETAINED_DATA_LABEL, RETAINED_LABEL, RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL, retained_for,
+    FENCE_LABEL, HELPER_LABEL, RETAINED_DATA_LABEL, RETAINED_LABEL, RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL,
+    retained_for,
 };
 use crate::plan::{ObjectRef, RelocatedClaim};
 
@@ -50,8 +51,8 @@ impl Migration<'_> {
             let Some(volume) = self.old_volume(relocated).await? else { continue };
             if self.is_in_use(relocated, &volume).await? {
                 self.patch_volume(&volume, without_marks(&relocated.policy)).await?;
-            } else if volume.is_reserved() {
-                // The member runs with a terminating PVC, and its next one gets this volume.
+            } else if volume.is_reserved() || fence::is_fenced(&volume) {
+                // It still belongs to the member, whose PVC is terminating or Lost.
                 self.patch_volume(&volume, without_marks("Retain")).await?;
             } else {
                 self.retain(&volume, RetainedData::Unique).await?;
@@ -60,11 +61,12 @@ impl Migration<'_> {
         Ok(())
     }
 
-    /// Keeps a PV that the member no longer uses, until `migrate --finish`. It no longer belongs to this run.
+    /// Keeps a PV that the member no longer uses, until `cleanup`. It no longer belongs to this run.
     pub(super) async fn retain(&self, volume: &Pv, data: RetainedData) -> Result<(), ClusterError> {
         let mut patch = self.retained_labels(data);
         patch["metadata"]["labels"][HELPER_LABEL] = Value::Null;
         patch["metadata"]["labels"][SWAPPED_LABEL] = Value::Null;
+        patch["metadata"]["labels"][FENCE_LABEL] = Value::Null;
         patch["spec"] = json!({"persistentVolumeReclaimPolicy": "Retain"});
         if volume.is_reserved() {
             patch["spec"]["claimRef"] = json!({"uid": "released"});
@@ -191,7 +193,7 @@ impl Migration<'_> {
             return Ok(Some(RetainedData::Rescued));
         }
         let is_old_in_use = match self.old_volume(relocated).await? {
-            Some(old) => self.is_in_use(relocated, &old).await?,
+            Some(old) => fence::is_fenced(&old) || self.is_in_use(relocated, &old).await?,
             None => false,
         };
         Ok((!is_old_in_use).then_some(RetainedData::Unique))

@@ -19,19 +19,15 @@ use serde_json::{Value, json};
 use super::Migration;
 use super::pods::Side;
 use super::retained::set_reclaim_policy;
-use super::volumes::{CLAIM_ANNOTATION, deleted_error, saved_claim};
+use super::volumes::{CLAIM_ANNOTATION, RETRY_ANNOTATION, deleted_error, saved_claim};
 use crate::cluster::{ClusterError, Pv, Pvc, RequestMode, Stopwatch, Stored};
-use crate::execute::effects::{StageProgress, elements, statefulset};
+use crate::execute::effects::{StageProgress, elements, fence, statefulset};
 use crate::model::{OUT_OF_SERVICE_TAINT, RetainedData, SWAPPED_LABEL};
 use crate::phrase::kubectl;
 use crate::plan::{RelocatedClaim, VolumeChoice};
 
 /// How long a terminating PVC usually remains after its last pod is deleted.
 const CLAIM_DELETION_TIME: Duration = Duration::from_millis(250);
-
-/// Set on a PVC while only its PV is bound. The two workers of the volume controller can conflict, and it retries only when the PVC
-/// changes, or after 15 s.
-const RETRY_ANNOTATION: &str = "kubectl-stateful.io/retry-binding";
 
 /// A final pass that has succeeded.
 #[derive(Clone, Debug)]
@@ -255,6 +251,8 @@ impl Migration<'_> {
             };
         let binding = match (direction, old, new) {
             _ if !is_own && self.is_undo() && self.plan.volume == Some(VolumeChoice::Current) => return Ok(None),
+            // Only the step that has fenced it may return it to its member. The undo of a rebuild requires that the old PVC still exists.
+            (Direction::ToOld, Some(old), _) if fence::is_fenced(&old) => return Ok(None),
             // The migration of this PVC is complete.
             (Direction::ToNew, _, None) => return Ok(None),
             // The run has not changed this volume, or its undo is complete.

@@ -7,7 +7,7 @@ use super::Migration;
 use crate::cluster::{ClusterError, Pv, Pvc};
 use crate::execute::effects::pick;
 use crate::execute::effects::recreate::set_class;
-use crate::model::{HELPER_LABEL, PROVISIONED_BY};
+use crate::model::{FENCE_LABEL, HELPER_LABEL, PROVISIONED_BY};
 use crate::phrase::{bytes, quantity};
 use crate::plan::RelocatedClaim;
 
@@ -25,7 +25,10 @@ const CLAIM_FIELDS: &[&str] =
     &["accessModes", "resources", "selector", "storageClassName", "volumeMode", "volumeAttributesClassName"];
 
 /// The annotation of a PV that lets its controller clear the reference to the PVC.
-pub(super) const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
+pub(in crate::execute::effects) const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
+
+/// Set on a PVC whose PV has changed. The volume controller compares the two only when the PVC changes, or after 15 s.
+pub(in crate::execute::effects) const RETRY_ANNOTATION: &str = "kubectl-stateful.io/retry-binding";
 
 /// The annotation of a PVC with the node that was selected for its volume.
 pub(super) const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
@@ -37,6 +40,8 @@ const PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
 const BINDING_ANNOTATIONS: &[&str] = &[
     "pv.kubernetes.io/bind-completed",
     BOUND_BY_CONTROLLER,
+    FENCE_LABEL,
+    RETRY_ANNOTATION,
     SELECTED_NODE,
     PROVISIONER,
     "volume.beta.kubernetes.io/storage-provisioner",

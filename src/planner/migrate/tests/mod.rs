@@ -6,7 +6,7 @@ mod reattach;
 mod reattached;
 mod rebuild;
 
-use super::{Migrate, finish, migrate};
+use super::{Cleanup, Migrate, cleanup, migrate};
 use crate::analyze::tests::build::{Change, GIB, TestCluster, mk_node, mk_pdb, mk_pod, mk_volume};
 use crate::model::{
     Allow, EphemeralKind, EphemeralVolume, NodeName, Overrides, OwnerReference, PodName, RETAINED_LABEL, Resource,
@@ -43,6 +43,11 @@ fn situation(cluster: &TestCluster) -> Situation<'_> {
         container: None,
         max_lag_bytes: 16 << 20,
     }
+}
+
+fn plan_cleanup(cluster: &TestCluster, member: &str) -> Result<Plan, Refusal> {
+    let request = Cleanup { member: Some(member.into()), is_unattended: true, ..Cleanup::default() };
+    cleanup(&situation(cluster), &request, RunId("20261121-093015-001".to_owned()), cluster.snapshot.taken_at)
 }
 
 fn plan_migration(cluster: &TestCluster, member: &str, request: &Migrate) -> Result<Plan, Refusal> {
@@ -236,11 +241,8 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
         volume.meta.labels.insert(crate::model::RETAINED_DATA_LABEL.to_owned(), "copy".to_owned());
         cluster.snapshot.volumes.push(volume);
     };
-    let end = |cluster: &TestCluster, member: &str| {
-        let id = RunId("20261121-093015-001".to_owned());
-        finish(&situation(cluster), &PodName(member.to_owned()), &Overrides::default(), id, cluster.snapshot.taken_at)
-    };
-    let plan = end(&cluster(kept), "db-2").unwrap();
+
+    let plan = plan_cleanup(&cluster(kept), "db-2").unwrap();
     assert_eq!(plan.steps().map(|step| step.effect.to_string()).collect::<Vec<_>>(), ["delete pv/pv-old"]);
     assert!(matches!(plan.step(0).unwrap().undo, Undo::Impossible { .. }));
     assert!(plan.interim_notes[0].ends_with("copy of the data of db-2; it has been unused for 3h"), "{:?}", plan.notes);
@@ -248,13 +250,13 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
         kept(cluster);
         cluster.snapshot.nodes.retain(|node| node.meta.name != "node-1");
     });
-    let plan = end(&orphaned, "db-2").unwrap();
+    let plan = plan_cleanup(&orphaned, "db-2").unwrap();
     assert_eq!(
         plan.step(0).unwrap().effect.to_string(),
         "delete pv/pv-old (only the object, not its data)",
         "no provisioner could delete its data"
     );
-    assert!(plan.notes[0].starts_with("node/node-1 no longer exists"), "{:?}", plan.notes);
+    assert!(plan.notes[0].starts_with("node/node-1 is down or deleted"), "{:?}", plan.notes);
     let now = Some(orphaned.snapshot.taken_at);
     let primary_has_new_pvc = |volume_created| {
         cluster(|cluster| {
@@ -262,20 +264,20 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
             (cluster.snapshot.claims[0].meta.created, cluster.volume(0).meta.created) = (now, volume_created);
         })
     };
-    assert_eq!(end(&primary_has_new_pvc(now), "db-2").unwrap_err().objections[0].rule.code(), "diverged");
+    assert_eq!(plan_cleanup(&primary_has_new_pvc(now), "db-2").unwrap_err().objections[0].rule.code(), "diverged");
     let copied_at = now.map(|now| now - jiff::SignedDuration::from_mins(1));
-    assert!(end(&primary_has_new_pvc(copied_at), "db-2").is_ok(), "the primary was migrated as well");
-    assert_eq!(end(&cluster(kept), "db-1").unwrap_err().objections[0].rule.code(), "nothing");
+    assert!(plan_cleanup(&primary_has_new_pvc(copied_at), "db-2").is_ok(), "the primary was migrated as well");
+    assert_eq!(plan_cleanup(&cluster(kept), "db-1").unwrap().phases, []);
     let used = cluster(|cluster| {
         kept(cluster);
         cluster.volume(3).phase = "Bound".to_owned();
     });
-    assert_eq!(end(&used, "db-2").unwrap_err().objections[0].rule.code(), "volume");
+    assert_eq!(plan_cleanup(&used, "db-2").unwrap_err().objections[0].rule.code(), "volume");
     let unhealthy = cluster(|cluster| {
         kept(cluster);
         cluster.not_ready(2);
     });
-    assert_eq!(end(&unhealthy, "db-2").unwrap_err().objections[0].rule.code(), "notReady");
+    assert_eq!(plan_cleanup(&unhealthy, "db-2").unwrap_err().objections[0].rule.code(), "notReady");
 }
 
 #[test]

@@ -1,14 +1,14 @@
 //! Members whose node is off and whose volumes are reattached: reasons to refuse the out-of-service taint, the plan, and the cleanup.
 
 use super::reattach::{network, objection_messages, plan_migration, refusal_reasons, to};
-use super::{cluster, situation, stages};
+use super::{cluster, stages};
 use crate::analyze::tests::build::{Change, TestCluster, ago, condition, labels, meta, mk_pdb};
 use crate::model::{
     Allow, Heartbeat, Known, Meta, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, ObjectionKind, Overrides,
     OwnerReference, Resource, StrandedPod, Taint, Toleration, Verdict,
 };
 use crate::plan::{Check, Effect, JournalEntry, JournalEvent, NodeIs, Plan, PodIs, Run, RunId, SetHas, Undo};
-use crate::planner::migrate::{Migrate, finish};
+use crate::planner::migrate::Migrate;
 use crate::planner::{judge, undo};
 
 fn neighbour(namespace: &str, name: &str) -> StrandedPod {
@@ -65,7 +65,7 @@ fn a_node_without_heartbeat_is_tainted_once_its_name_was_typed() {
     };
     assert_eq!((from.name.as_str(), volumes[0].name.as_str()), ("node-3", "pv-2"));
     let notes = plan.notes.join("; ");
-    for description in ["node-3 has sent no heartbeat for 95 s", "--finish", "the taint deletes no other pod on node-3"]
+    for description in ["node-3 has sent no heartbeat for 95 s", "cleanup", "the taint deletes no other pod on node-3"]
     {
         assert!(notes.contains(description), "{description}: {notes}");
     }
@@ -272,7 +272,7 @@ fn undo_removes_the_taint_and_does_not_move_the_member() {
 
 #[test]
 fn cleanup_removes_the_taint_once_the_node_has_been_ready_for_a_while() {
-    let finish_after = |seconds: i64, change: fn(&mut TestCluster)| {
+    let cleanup_after = |seconds: i64, change: fn(&mut TestCluster)| {
         let cluster = network(|cluster| {
             add_taint_for_member(cluster);
             let mut ready = condition("Ready", "True", "KubeletReady", "");
@@ -280,28 +280,27 @@ fn cleanup_removes_the_taint_once_the_node_has_been_ready_for_a_while() {
             cluster.node(2).conditions = vec![ready];
             change(cluster);
         });
-        let id = RunId("20261121-093015-001".to_owned());
-        finish(&situation(&cluster), &"db-2".into(), &Overrides::default(), id, cluster.snapshot.taken_at)
+        super::plan_cleanup(&cluster, "db-2")
     };
-    let plan = finish_after(60, |_| ()).unwrap_or_else(|refusal| panic!("{:?}", objection_messages(&refusal)));
+    let plan = cleanup_after(60, |_| ()).unwrap_or_else(|refusal| panic!("{:?}", objection_messages(&refusal)));
     assert_eq!(stages(&plan), ["remove"]);
     assert!(
         matches!(&plan.step(0).unwrap().effect, Effect::OutOfService { tainted: false, node, .. } if node.name == "node-3")
     );
     assert!(matches!(plan.step(0).unwrap().requires[0], Check::Node(_, NodeIs::Stable)));
     assert!(matches!(plan.step(0).unwrap().undo, Undo::NotNeeded { .. }));
-    let messages = |seconds, change| objection_messages(&finish_after(seconds, change).unwrap_err());
+    let messages = |seconds, change| objection_messages(&cleanup_after(seconds, change).unwrap_err());
     assert_eq!(messages(12, |_| ()), ["node: node/node-3 has been ready for 12 s"]);
     assert_eq!(messages(60, |cluster| cluster.node_down(2)), ["node: node/node-3 is NotReady"]);
     assert_eq!(
         messages(60, |cluster| cluster.node(2).conditions[0].since = None),
         ["node: it is unknown how long node/node-3 has been ready"]
     );
-    let nothing = "nothing: db-2 has no old volume: its volumes are reattached, not copied";
+    let steps = |change| cleanup_after(60, change).unwrap().steps().count();
     assert_eq!(
-        messages(60, |cluster| cluster.node(2).meta.labels.clear()),
-        [nothing],
+        steps(|cluster| cluster.node(2).meta.labels.clear()),
+        0,
         "a taint that was added by somebody else is kept"
     );
-    assert_eq!(messages(60, |cluster| cluster.node(2).taints.clear()), [nothing]);
+    assert_eq!(steps(|cluster| cluster.node(2).taints.clear()), 0);
 }

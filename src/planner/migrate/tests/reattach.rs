@@ -1,6 +1,6 @@
 //! Members whose volumes are reattached, and members with both kinds of volumes: reasons to refuse, and the plan.
 
-use super::{cluster, situation, stages};
+use super::{cluster, stages};
 use crate::analyze::tests::build::{
     Change, GIB, TestCluster, ago, condition, labels, meta, mk_claim, mk_pdb, mk_pod, mk_volume, requirement,
 };
@@ -12,7 +12,7 @@ use crate::model::{
 use crate::plan::{
     Check, Effect, Goal, JournalEntry, JournalEvent, MemberIs, Plan, PodIs, Progress, RequiredReads, Run, RunId,
 };
-use crate::planner::migrate::{Migrate, Strategy, finish};
+use crate::planner::migrate::{Migrate, Strategy};
 use crate::planner::{Refusal, undo};
 
 pub(super) const DRIVER: &str = "disk.example.com";
@@ -375,12 +375,5 @@ fn undo_only_uncordons_the_node() {
 
 #[test]
 fn there_is_nothing_to_clean_up_after_reattaching() {
-    let cluster = network(|_| ());
-    let id = RunId("20261121-093015-001".to_owned());
-    let refusal =
-        finish(&situation(&cluster), &"db-2".into(), &Overrides::default(), id, cluster.snapshot.taken_at).unwrap_err();
-    assert_eq!(
-        objection_messages(&refusal),
-        ["nothing: db-2 has no old volume: its volumes are reattached, not copied"]
-    );
+    assert_eq!(super::plan_cleanup(&network(|_| ()), "db-2").unwrap().phases, []);
 }

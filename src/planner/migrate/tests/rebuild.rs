@@ -3,16 +3,16 @@
 use super::reattach::{network, objection_messages};
 use super::{cluster, situation, stages};
 use crate::analyze::tests::build::{Change, TestCluster, ago, mk_service};
-use crate::model::{Allow, Heartbeat, Known, PodName, Role, Rule, Verdict};
-use crate::plan::{
-    Check, Effect, Goal, JournalEntry, JournalEvent, MemberIs, NodeIs, Plan, PodIs, Run, RunId, VolumeIs,
-};
+use crate::model::{Allow, Known, Overrides, PodName, Role, Rule, Verdict};
+use crate::plan::{Check, Effect, Goal, JournalEntry, JournalEvent, MemberIs, Plan, Run, RunId, VolumeIs};
 use crate::planner::migrate::{Migrate, Strategy, migrate};
 use crate::planner::{Refusal, Situation, judge, undo};
 
 fn plan_with_engine(cluster: &TestCluster, engine: &str, member: &str, request: &Migrate) -> Result<Plan, Refusal> {
     let situation = Situation { engine: crate::engines::by_name(engine).expect("an engine"), ..situation(cluster) };
-    let request = Migrate { strategy: Strategy::Rebuild, ..request.clone() };
+    // Without the answers of its servers, only the template can make a member of Redis a replica.
+    let overrides = Overrides::Given(Vec::from_iter((engine == "redis").then_some(Allow::SplitBrain)));
+    let request = Migrate { strategy: Strategy::Rebuild, overrides, ..request.clone() };
     let id = RunId("20261121-093015-001".to_owned());
     migrate(&situation, &PodName(member.to_owned()), &request, id, cluster.snapshot.taken_at)
 }
@@ -30,7 +30,8 @@ fn refusal_reasons(cluster: &TestCluster, member: &str) -> Vec<String> {
 #[test]
 fn a_replica_starts_empty_on_another_node() {
     let plan = plan_migration(&cluster(|_| ()));
-    let all = ["Protect", "Prepare", "Cordon", "BlockNode", "evict", "Reserve", "Swap", "UnblockNode", "Finalize"];
+    let all =
+        ["Protect", "Prepare", "Cordon", "BlockNode", "evict", "Reserve", "Swap", "UnblockNode", "wait", "Finalize"];
     assert_eq!(stages(&plan), all);
     assert_eq!(plan.goal.to_string(), "rebuild db-2 node-3 -> node-4");
     let pause = plan.downtime().unwrap();
@@ -61,7 +62,7 @@ fn an_engine_that_may_not_resync_an_empty_member_is_refused() {
 
 #[test]
 fn a_member_that_may_have_unreplicated_data_is_not_rebuilt() {
-    let cases: [(&str, Change); 6] = [
+    let cases: [(&str, Change); 5] = [
         ("claim: pvc/data-db-0 is terminating", |cluster| cluster.snapshot.claims[0].meta.deleting = ago(5)),
         ("resync: no member is known to be the master", |cluster| {
             cluster.member(0).role = Known::Unknown("no answer".to_owned());
@@ -73,10 +74,6 @@ fn a_member_that_may_have_unreplicated_data_is_not_rebuilt() {
         ("clients: service/db-primary sends writes to db-2", |cluster| {
             let selector = [("statefulset.kubernetes.io/pod-name", "db-2")];
             cluster.snapshot.services.push(mk_service("db-primary", &selector));
-        }),
-        ("node: the last heartbeat of node-3 was 59 s ago", |cluster| {
-            cluster.node_down(2);
-            cluster.snapshot.heartbeats = vec![Heartbeat { node: "node-3".into(), renewed: ago(59) }];
         }),
     ];
     for (description, change) in cases {
@@ -141,15 +138,18 @@ fn a_member_on_a_dead_node_is_rebuilt_without_eviction() {
             cluster.node_down(2);
             cluster.not_ready(2);
             cluster.member(2).role = Known::Unknown("no answer".to_owned());
-            cluster.snapshot.heartbeats = vec![Heartbeat { node: "node-3".into(), renewed: ago(95) }];
+
             change(cluster);
         })
     };
     let plan = plan_migration(&cluster_with_node_off(|_| ()));
-    assert_eq!(stages(&plan), ["Protect", "Prepare", "taint", "Reserve", "Swap", "Finalize"], "no eviction");
+    assert_eq!(
+        stages(&plan),
+        ["Protect", "Prepare", "fence", "force-delete", "Reserve", "Swap", "wait", "Finalize"],
+        "no eviction"
+    );
     assert_eq!((plan.confirmations.len(), plan.confirmations[0].word.as_str(), plan.downtime()), (1, "node-3", None));
-    assert!(matches!(plan.step(2).unwrap().requires[1], Check::Node(_, NodeIs::SilentSince(_))));
-    assert!(matches!(plan.step(3).unwrap().requires[0], Check::Pod(_, PodIs::Deleted)));
+    assert_eq!(plan.point_of_no_return(), Some(5), "it does not return to its old volume");
     let refused = plan_with_engine(
         &cluster_with_node_off(|_| ()),
         "redis",

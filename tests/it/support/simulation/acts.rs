@@ -17,7 +17,7 @@ pub(crate) enum Act {
     Recover,
     Cordon(usize),
     Uncordon,
-    /// All taints and cordons are removed, so that a fenced pod runs again.
+    /// All fences, taints and cordons are removed, so that a fenced pod runs again.
     Unfence,
     /// The same, but they are then restored, and the pod is deleted again.
     UnfenceBriefly,
@@ -36,6 +36,7 @@ impl World {
     pub(crate) fn act(&mut self, act: Act) -> bool {
         self.settle();
         let before = self.clone();
+        let fenced = || before.volumes.iter().filter(|(_, volume)| volume.fence_label.is_some()).map(|(id, _)| *id);
         let is_standby = |member| before.server(member).is_some_and(|server| server.is_standby);
         match act {
             Act::Wait => return true,
@@ -51,11 +52,15 @@ impl World {
             Act::Hang(member) if before.server(member).is_some() => self.server_mut(member).is_frozen = true,
             Act::Cordon(node) => self.nodes[node].is_cordoned = true,
             Act::Uncordon => self.nodes.iter_mut().for_each(|node| node.is_cordoned = false),
-            Act::Unfence => self.nodes.fill(Node::default()),
+            Act::Unfence => {
+                self.nodes.fill(Node::default());
+                fenced().for_each(|id| self.set_fence(id, false));
+            }
             Act::UnfenceBriefly => {
                 let Some((member, _)) = before.pods.iter().find(|(_, pod)| pod.node.is_none()) else { return false };
                 self.act(Act::Unfence);
                 self.nodes.clone_from(&before.nodes);
+                fenced().for_each(|id| self.set_fence(id, true));
                 self.pod(*member).is_terminating = true;
             }
             Act::DeletePod(member) if self.pods.contains_key(&member) => self.pod(member).is_terminating = true,

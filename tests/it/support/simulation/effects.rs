@@ -1,7 +1,7 @@
 //! Effects, with the same conditions as in `execute/live.rs` and `cluster`.
 
 use kubectl_stateful::execute::SendError;
-use kubectl_stateful::model::{OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, fence_taint};
+use kubectl_stateful::model::{OUT_OF_SERVICE_TAINT, RELOCATION_TAINT};
 use kubectl_stateful::plan::{Effect, HelperPod, ObjectRef, Operation, Plan, Relocation, RequiredReads, Stage};
 use kubectl_stateful::planner::current_pod;
 
@@ -93,8 +93,9 @@ impl World {
                 require(!(*cordoned && self.node(node).is_cordoned), "the node is already cordoned")?;
                 self.node(node).is_cordoned = *cordoned;
             }
-            Effect::Fence { node, member, fenced } => {
-                self.taint(node, &fence_taint(&plan.workload.namespace, member), *fenced);
+            Effect::Fence { volumes, fenced, .. } => {
+                require(self.has_claim(&volumes[0].claim), "the PVC was recreated")?;
+                self.set_fence(uid(&volumes[0].volume), *fenced);
             }
             Effect::OutOfService { node, tainted, member } => {
                 let Node { is_down, taints, .. } = self.node(node);
@@ -155,8 +156,10 @@ impl World {
     fn run_helper_pod(&mut self, plan: &Plan, helper: &HelperPod) -> Sent {
         let (member, in_phase) =
             (number(helper.member.as_str()), |phase| Some((helper.name.clone(), plan.id.0.clone(), phase)));
-        if self.helper.is_none() || self.node(&helper.node).is_down {
-            require(self.has_claim(&helper.claims[0]), "the PVC was recreated")?;
+        if self.helper.is_none() || self.nodes[number(helper.node.as_ref().unwrap().as_str()) as usize].is_down {
+            let fenced = &helper.volumes.fenced()[0];
+            require(self.has_claim(&fenced.claim), "the PVC was recreated")?;
+            require(self.volume(uid(&fenced.volume))?.fence_label.is_some(), "the PV is no longer fenced")?;
             (self.helper, self.mounted_claim) = (in_phase("Running"), Some(member));
             return retry("the helper pod is starting");
         }

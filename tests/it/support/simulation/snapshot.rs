@@ -12,6 +12,7 @@ use kubectl_stateful::model::{
 use kubectl_stateful::plan::RequiredReads;
 
 use super::world::{self, Routing, World};
+use kubectl_stateful::model::{FENCE_LABEL, FENCED_UID};
 
 const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
@@ -158,13 +159,19 @@ impl World {
         }
         let on = |node| Requirement { key: HOSTNAME_LABEL.into(), operator: "In".into(), values: vec![node] };
         let term = |node| NodeTerm { labels: vec![on(format!("node-{node}"))], fields: Vec::new() };
-        let (name, uid) = (format!("data-db-{}", volume.claim.0), format!("uid-{}", volume.claim.1.unwrap_or(0)));
+        let policy = |retains| if retains { "Retain" } else { "Delete" }.to_owned();
+        meta.labels.extend(volume.fence_label.map(|retains| (FENCE_LABEL.into(), policy(retains))));
+        let name = format!("data-db-{}", volume.claim.0);
+        let uid = match volume.claim.1 {
+            Some(world::FENCED) => FENCED_UID.to_owned(),
+            uid => format!("uid-{}", uid.unwrap_or(0)),
+        };
         Volume {
             meta,
             phase: if self.is_released(volume) { "Released" } else { "Bound" }.into(),
             claim: Some(ClaimReference { namespace: "shop".into(), name: name.into(), uid: uid.into() }),
             class: "standard".into(),
-            reclaim_policy: if volume.has_retain_policy { "Retain" } else { "Delete" }.into(),
+            reclaim_policy: policy(volume.has_retain_policy),
             source: if self.has_network_volumes { "nfs" } else { "local" }.into(),
             node_terms: volume.pinned_to.into_iter().map(term).collect(),
             ..Volume::default()

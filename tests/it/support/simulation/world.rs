@@ -9,6 +9,9 @@ use super::postgres::{Data, Server, Writer};
 /// The key of a migration's temporary PVC. All other PVCs have the ordinal of their member.
 pub(super) const COPY_CLAIM: u32 = 99;
 
+/// The UID in the `claimRef` of a fenced PV.
+pub(super) const FENCED: u32 = u32::MAX;
+
 #[derive(Clone, Default, PartialEq)]
 pub(crate) struct Node {
     pub(crate) is_down: bool,
@@ -38,7 +41,9 @@ pub(super) struct Volume {
     /// `claimRef`: the key of a PVC, and its UID once they are bound.
     pub(super) claim: (u32, Option<u32>),
     pub(super) has_retain_policy: bool,
-    /// The member whose `migrate --finish` deletes it.
+    /// The label of the fence: whether it had the policy Retain before.
+    pub(super) fence_label: Option<bool>,
+    /// The member whose `cleanup` deletes it.
     pub(super) retained_for: Option<u32>,
     /// The run that has swapped it in, and the UID of the pod that was pending then.
     pub(super) swapped: Option<(String, u32)>,
@@ -73,9 +78,10 @@ pub(crate) struct World {
     pub(super) helper: Option<(String, String, &'static str)>,
     /// The member whose PVC is mounted by a helper pod or a copy pod.
     pub(super) mounted_claim: Option<u32>,
-    /// The PV with the label of a migration.
+
     /// How a migration has changed the cordon of its source node.
     pub(super) changed_cordon: Option<bool>,
+    /// The PV with the label of a migration.
     pub(super) new_volume: Option<u32>,
     pub(super) out_of_service_for: String,
     pub(crate) writer: Writer,
@@ -131,6 +137,17 @@ impl World {
     pub(super) fn is_released(&self, volume: &Volume) -> bool {
         let (key, uid) = volume.claim;
         uid.is_some() && self.claims.get(&key).map(|claim| claim.uid) != uid
+    }
+
+    /// Unbinds the PV of a member's PVC, or binds it again.
+    pub(super) fn set_fence(&mut self, id: u32, fenced: bool) {
+        let volume = self.volumes.get_mut(&id).unwrap();
+        if fenced {
+            volume.fence_label.get_or_insert(volume.has_retain_policy);
+            (volume.has_retain_policy, volume.claim.1) = (true, Some(FENCED));
+        } else if let Some((policy, claim)) = volume.fence_label.zip(self.claims.get(&volume.claim.0)) {
+            (volume.has_retain_policy, volume.claim.1, volume.fence_label) = (policy, Some(claim.uid), None);
+        }
     }
 
     /// Lets time pass until only the writer is active.
@@ -229,6 +246,7 @@ impl World {
         let leftovers = [
             (self.nodes.iter().any(|node| node.is_cordoned), "cordon"),
             (self.nodes.iter().any(|node| !node.taints.is_empty()), "taint"),
+            (self.volumes.values().any(|volume| volume.fence_label.is_some()), "fence"),
             (self.mounted_claim.is_some(), "helper pod"),
             (self.claims.len() > self.pods.len(), "orphaned PVC"),
             (self.volumes.values().any(|volume| volume.retained_for.is_some()), "retained PV"),

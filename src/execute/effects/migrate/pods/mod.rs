@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 
 use super::nodes::toleration;
 use crate::analyze::POD_NAME_LABEL;
-use crate::execute::effects::pod_template::{self, COMMON_FIELDS, security_context};
+use crate::execute::effects::pod_template::{self, COMMON_FIELDS, SCHEDULING_FIELDS, security_context};
 use crate::execute::effects::{elements, pick};
 use crate::model::HELPER_LABEL;
 use crate::plan::{Relocation, RunId};
@@ -19,10 +19,6 @@ pub(super) const VOLUMES_DIR: &str = "/kubectl-stateful/volumes";
 
 /// The capabilities that `root` needs to copy owners, modes and attributes. The Pod Security Standard `baseline` allows all of them.
 const CAPABILITIES: &[&str] = &["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "MKNOD", "SETFCAP"];
-
-/// Fields of the pod template that the scheduler evaluates.
-const SCHEDULING_FIELDS: &[&str] =
-    &["affinity", "nodeSelector", "tolerations", "topologySpreadConstraints", "schedulerName"];
 
 /// Idles until SIGTERM: the mover is started with exec.
 const IDLE: [&str; 3] = ["sh", "-c", "trap 'exit 0' TERM; read -r line"];

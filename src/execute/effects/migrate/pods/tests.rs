@@ -8,6 +8,7 @@ fn relocation() -> Relocation {
         gated: false,
         sources: Vec::new(),
         may_have_diverged: false,
+        was_fenced: false,
         member: "db-2".into(),
         source: node("n1"),
         target: node("n2"),

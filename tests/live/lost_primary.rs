@@ -1,0 +1,337 @@
+//! From a lost primary to three healthy members, with only the commands that the screens print.
+//!
+//! Each engine and each loss meets each kind of storage; Redis and Valkey count as one engine.
+
+use std::time::Duration;
+
+use crate::support::{
+    CommandResult, Database, Engine, MARIADB, MYSQL, Node, POSTGRES, REDIS, VALKEY, codes, finding, proves, run, short,
+};
+
+/// Drops what the servers on a node send to other nodes.
+const NO_REPLICATION: &str = "nft 'table ip cut { chain out { type filter hook postrouting priority -300; oifname eth0 tcp sport { 3306, 5432 } drop; }; }'";
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Loss {
+    /// The server stops responding, on a healthy node.
+    Hang,
+    /// The node is off, and comes back after the failover.
+    Outage,
+    /// The node is off until the member is rebuilt.
+    Death,
+    /// The Node is deleted before the failover. It registers again after the rebuild.
+    DeletedBefore,
+    /// The Node is deleted after the failover, and registers again.
+    DeletedAfter,
+}
+
+macro_rules! roads {
+    ($($name:ident: $engine:ident, $class:literal, $loss:ident;)*) => {$(
+        #[test]
+        fn $name() {
+            road($engine, $class, Loss::$loss);
+        }
+    )*};
+}
+
+roads! {
+    postgres_hangs_on_a_network_volume: POSTGRES, "network", Hang;
+    postgres_has_an_outage_on_a_zonal_volume: POSTGRES, "network-zonal", Outage;
+    postgres_dies_on_a_network_volume: POSTGRES, "network", Death;
+    postgres_loses_its_node_object_on_a_local_volume: POSTGRES, "local-path", DeletedBefore;
+    postgres_gets_a_new_node_object_on_a_network_volume: POSTGRES, "network", DeletedAfter;
+    mysql_hangs_on_a_zonal_volume: MYSQL, "network-zonal", Hang;
+    mysql_has_an_outage_on_a_local_volume: MYSQL, "local-path", Outage;
+    mysql_loses_its_node_object_on_a_network_volume: MYSQL, "network", DeletedBefore;
+    mariadb_has_an_outage_on_a_network_volume: MARIADB, "network", Outage;
+    mariadb_dies_on_a_local_volume: MARIADB, "local-path", Death;
+    mariadb_gets_a_new_node_object_on_a_zonal_volume: MARIADB, "network-zonal", DeletedAfter;
+    redis_has_an_outage_on_a_network_volume: REDIS, "network", Outage;
+    redis_loses_its_node_object_on_a_zonal_volume: REDIS, "network-zonal", DeletedBefore;
+    redis_gets_a_new_node_object_on_a_local_volume: REDIS, "local-path", DeletedAfter;
+    valkey_hangs_on_a_local_volume: VALKEY, "local-path", Hang;
+    valkey_dies_on_a_zonal_volume: VALKEY, "network-zonal", Death;
+}
+
+fn road(engine: Engine, class: &str, loss: Loss) {
+    let db = Database::start_on(engine, class, "lost");
+    let first = db.pod(0);
+    if loss == Loss::Hang {
+        db.with_unresponsive(&first, || {
+            let (failover, _) = db.type_command(&db.suggested("--failover"));
+            rebuild_if_printed(&db, &failover);
+        });
+        return assert_mended(&db, loss);
+    }
+
+    let node = db.node_to_fail();
+    let delete_node = || run("kubectl", &["delete", "node", &node.name]).ok();
+    let dead = node.kill();
+    node.until_down();
+    if loss == Loss::DeletedBefore {
+        delete_node();
+    }
+    let (failover, took) = db.type_command(&db.suggested("--failover"));
+    assert!(failover.code == 0 && failover.stderr.contains("writes work again"), "{failover:?}");
+    db.until_written(1);
+    proves(format!("the failover has ended {took:.1?} after its confirmation"));
+
+    if matches!(loss, Loss::Death | Loss::DeletedBefore) {
+        rebuild_and_clean_up(&db, &failover.stderr);
+        drop(dead);
+        return assert_mended(&db, loss);
+    }
+    if loss == Loss::DeletedAfter {
+        delete_node();
+    }
+    drop(dead);
+    db.namespace.until_unscheduled(&first);
+    std::thread::sleep(Duration::from_secs(3));
+    db.namespace.until_unscheduled(&first);
+    let (rejoin, _) = db.type_command(&db.printed(&failover.stderr, "--to").expect("a way to rejoin"));
+    rebuild_if_printed(&db, &rejoin);
+    assert_mended(&db, loss);
+}
+
+/// MySQL and MariaDB cannot discard a last transaction that no replica has received.
+#[track_caller]
+fn rebuild_if_printed(db: &Database, rejoin: &CommandResult) {
+    if db.printed(&rejoin.stderr, "rebuild").is_some() {
+        rebuild_and_clean_up(db, &rejoin.stderr);
+    } else {
+        assert_eq!(rejoin.code, 0, "{rejoin:?}");
+    }
+}
+
+#[track_caller]
+fn rebuild_and_clean_up(db: &Database, screen: &str) {
+    let (rebuild, _) =
+        db.type_command(&db.printed(screen, "rebuild").unwrap_or_else(|| panic!("no rebuild: {screen}")));
+    assert_eq!(rebuild.code, 0, "{rebuild:?}");
+    let (cleanup, _) = db.type_command(&db.printed(&rebuild.stderr, "cleanup").expect("a cleanup"));
+    assert_eq!(cleanup.code, 0, "{cleanup:?}");
+    proves("rebuild and cleanup, as printed");
+}
+
+#[track_caller]
+fn assert_mended(db: &Database, after: impl std::fmt::Debug) {
+    db.assert_healthy(&format!("{after:?}"));
+    assert_eq!(db.namespace.claims().len(), 3, "no temporary PVC remains");
+    let report = db.report();
+    assert!(!codes(&report).contains(&"volume-retained"), "{}", short(&report));
+}
+
+#[test]
+fn postgres_is_replaced_if_its_volume_has_nothing_more() {
+    nothing_is_lost(POSTGRES);
+}
+
+#[test]
+fn postgres_stays_the_primary_if_its_volume_has_a_write() {
+    a_write_would_be_lost(POSTGRES);
+}
+
+#[test]
+fn mysql_is_replaced_if_its_volume_has_nothing_more() {
+    nothing_is_lost(MYSQL);
+}
+
+#[test]
+fn mysql_stays_the_primary_if_its_volume_has_a_write() {
+    a_write_would_be_lost(MYSQL);
+}
+
+#[test]
+fn mariadb_is_replaced_if_its_volume_has_nothing_more() {
+    nothing_is_lost(MARIADB);
+}
+
+#[test]
+fn mariadb_stays_the_primary_if_its_volume_has_a_write() {
+    a_write_would_be_lost(MARIADB);
+}
+
+/// Fails the node, and types the command with which the plan of the failover offers to measure the loss.
+fn measure(db: &Database, node: &Node) -> CommandResult {
+    let _dead = node.kill();
+    node.until_down();
+    let plan = db.run(&format!("{} --dry-run", db.suggested("--failover")));
+    db.type_command(&db.printed(&plan.stdout, "--accept-loss").expect("a way to measure")).0
+}
+
+fn words(result: &CommandResult) -> String {
+    result.stderr.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+fn nothing_is_lost(engine: Engine) {
+    let db = Database::start_on(engine, "network", "no-loss");
+    db.stop_client();
+    let done = measure(&db, &db.node_of(0));
+    assert!(done.code == 0 && words(&done).contains("lost committed transactions: 0"), "{done:?}");
+    db.start_client();
+    assert_mended(&db, "a failover that has measured no loss");
+}
+
+fn a_write_would_be_lost(engine: Engine) {
+    let db = Database::start_on(engine, "network", "loss");
+    let node = db.node_of(0);
+    db.stop_client();
+    let _cut = node.change(NO_REPLICATION, "nft delete table ip cut || true");
+    db.write_once();
+    let stopped = measure(&db, &node);
+    assert!(stopped.code == 5 && words(&stopped).contains("committed transactions: 1"), "{stopped:?}");
+    db.start_client();
+    assert_eq!(db.assert_healthy("a failover that would lose a write"), db.pod(0));
+    node.assert_schedulable();
+}
+
+#[test]
+fn the_client_is_killed_at_every_step_of_the_road() {
+    let db = Database::start_on(POSTGRES, "network", "killed");
+    let node = db.node_to_fail();
+    let dead = node.kill();
+    node.until_down();
+    db.suggested("--failover");
+    kill_at_every_step(&db, "promote db --failover --to 1 --accept-loss any --allow node-off");
+    kill_at_every_step(&db, "rebuild db-0");
+    kill_at_every_step(&db, "cleanup db");
+    drop(dead);
+    assert_mended(&db, "killed at every step of a failover, a rebuild and a cleanup");
+
+    db.with_unresponsive("db-1", || kill_at_every_step(&db, "promote db --failover --to 0 --accept-loss any"));
+    assert_mended(&db, "killed at every step of a failover with a rejoin");
+}
+
+/// Kills a command at its first step, and each `resume` at the step after that of the last kill.
+fn kill_at_every_step(db: &Database, first: &str) {
+    let (mut line, mut last) = (first, 0);
+    loop {
+        db.interrupt(line, "-KILL", |progress| {
+            let step = progress.split('/').next().and_then(|step| step.parse().ok()).unwrap_or(0);
+            (step > last).then(|| last = step).is_some()
+        });
+        let report = db.report();
+        if !codes(&report).contains(&"unfinished-run") {
+            return proves(format!("killed at {last} steps"));
+        }
+        assert!(!short(&report).contains("stopped at step"), "{}", short(&report));
+        // Until the failed primary is stopped, a failover starts again.
+        let is_outdated = finding(&report, "unfinished-run")["next"].as_str().is_some_and(|next| next.contains("undo"));
+        if is_outdated {
+            db.run("undo db");
+        }
+        line = if is_outdated { first } else { "resume db" };
+    }
+}
+
+/// Somebody promotes the last member by hand, and clients write to both primaries.
+fn two_primaries(engine: Engine, promote: &str) {
+    let db = Database::start(engine, "two");
+    db.sh(&db.pod(2), promote);
+    db.until_written(4);
+    let keep = db.suggested(&format!("--to {}", db.pod(0)));
+    let screen = db.report().to_string();
+    for [one, other] in [[0, 2], [2, 0]].map(|pair| pair.map(|at| db.pod(at))) {
+        assert!(
+            screen.contains(&format!("keep {one}, which has")) && screen.contains(&format!("that {other} lacks")),
+            "{screen}"
+        );
+    }
+    let (kept, _) = db.type_command(&keep);
+    assert_eq!(kept.code, 0, "{kept:?}");
+
+    db.until_written(1);
+    db.forget_writes();
+    rebuild_and_clean_up(&db, &kept.stderr);
+    assert_mended(&db, "one of two primaries is kept");
+}
+
+#[test]
+fn one_of_two_primaries_of_postgresql_is_kept() {
+    two_primaries(POSTGRES, "psql -U postgres -c 'SELECT pg_promote()'");
+}
+
+#[test]
+fn one_of_two_primaries_of_mariadb_is_kept() {
+    two_primaries(
+        MARIADB,
+        "MYSQL_PWD=not-a-secret mysql -u root -e 'STOP SLAVE; RESET SLAVE ALL; SET GLOBAL read_only = 0'",
+    );
+}
+
+#[test]
+fn one_of_two_masters_of_redis_is_kept() {
+    two_primaries(REDIS, "REDISCLI_AUTH=not-a-secret redis-cli REPLICAOF NO ONE");
+}
+
+#[test]
+fn a_standby_that_has_followed_the_other_primary_is_rebuilt() {
+    let db = Database::start(POSTGRES, "fork");
+    db.sh("db-2", "psql -U postgres -c 'SELECT pg_promote()'");
+    db.until_written(4);
+    let (kept, _) = db.type_command(&db.suggested("--to db-2"));
+    assert_eq!(kept.code, 0, "{kept:?}");
+    db.until_written(1);
+    db.forget_writes();
+    for member in ["db-0", "db-1"] {
+        let (rebuild, _) = db.type_command(&db.printed(&kept.stderr, &format!("rebuild {member}")).expect(member));
+        assert_eq!(rebuild.code, 0, "{rebuild:?}");
+    }
+    assert_eq!(db.assert_healthy("the later of two primaries is kept"), "db-2");
+}
+
+#[test]
+fn the_only_replica_of_mariadb_is_rebuilt_off_a_dead_node_with_its_history() {
+    let db = Database::start(MARIADB, "two-members");
+    let sql = |pod, statement| crate::mysql::MARIADB.sql(&db.namespace, pod, statement);
+    sql(
+        "maria-0",
+        "CREATE TABLE shop.h (n INT) WITH SYSTEM VERSIONING; INSERT INTO shop.h VALUES (1); UPDATE shop.h SET n = 2",
+    );
+    db.run("scale-down maria --replicas 2");
+    let node = db.node_of(1);
+    let _dead = node.kill();
+    node.until_down();
+    let (rebuild, _) = db.type_command(&db.suggested("rebuild maria-1"));
+    assert_eq!(rebuild.code, 0, "{rebuild:?}");
+    assert_eq!(sql("maria-1", "SELECT COUNT(*) FROM shop.h FOR SYSTEM_TIME ALL"), "2");
+}
+
+#[test]
+fn a_member_is_rebuilt_if_its_node_fails_again_during_the_rejoin() {
+    let db = Database::start(REDIS, "again");
+    let node = db.node_to_fail();
+    let dead = node.kill();
+    node.until_down();
+    let (failover, _) = db.type_command(&db.suggested("--failover"));
+    drop(dead);
+    db.namespace.until_unscheduled("redis-0");
+    let rejoin = db.printed(&failover.stderr, "--to").expect("a way to rejoin");
+    let mut dead = None;
+    let output = db.interrupt(&rejoin, "-INT", |step| {
+        step.contains("the helper pod is starting").then(|| dead = Some(node.kill())).is_some()
+    });
+    node.until_down();
+    rebuild_and_clean_up(&db, &output);
+    drop(dead);
+    assert_mended(&db, "the node fails during the rejoin");
+}
+
+#[test]
+fn a_fenced_member_that_is_scaled_away_is_added_again() {
+    let db = Database::start(REDIS, "away");
+    db.run("promote redis --to 1");
+    db.kubectl("scale statefulset redis --replicas 2");
+    db.kubectl("wait --for=delete pod/redis-2");
+    let node = db.node_of(1);
+    let dead = node.kill();
+    node.until_down();
+    assert_eq!(db.type_command(&db.suggested("--failover")).0.code, 0);
+    db.kubectl("scale statefulset redis --replicas 1");
+    let refused = db.try_run("scale-up redis --replicas 2 --delete-pvcs");
+    let force = refused.stderr.split('`').find(|part| part.starts_with("kubectl delete pod"));
+    run("sh", &["-c", force.expect("a fix")]).ok();
+    db.run("scale-up redis --replicas 2 --delete-pvcs");
+    assert!(db.run("cleanup redis --allow data-loss").stdout.contains("deleted pv/"));
+    drop(dead);
+}
