@@ -117,11 +117,10 @@ fn a_failover_from_an_unresponsive_primary_loses_exactly_the_announced_transacti
     assert!(dry.stdout.contains("7 committed transactions"), "{dry:?}");
     refused(&namespace, &[], &["unreplicated data (7 transactions)"]);
     let mut asked = Running::at_terminal(&namespace, &["promote", "db", "--failover", "--to", "1"]);
-
     asked.wait_for_output("type db-0 to confirm");
     asked.answer("no");
     let output = asked.end();
-    assert!(output.combined().contains("nothing was changed"), "{output:?}");
+    assert!(output.combined().contains("nothing was changed: the input does not match db-0"), "{output:?}");
     proves(
         "seven unreplicated transactions are counted before the confirmation, and the failover is refused unless their loss is accepted",
     );

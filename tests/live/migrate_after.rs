@@ -156,7 +156,7 @@ fn the_target_fails_afterwards(of: &Move<'_>) {
     let gone = of.source.kill();
     run("kubectl", &["delete", "node", &of.source.name]).ok();
     let finished = of.namespace.changes(&["cleanup", "web-0", "--yes"]);
-    assert!(finished.stderr.contains(&format!("node/{} no longer exists", of.source.name)), "{finished:?}");
+    assert!(finished.stderr.contains(&format!("node/{} is down or deleted", of.source.name)), "{finished:?}");
     assert_eq!(before.each_ref().map(|volume| volume_state(volume)), [""; 2]);
     drop(gone);
     of.namespace.until_ready("web", 3);

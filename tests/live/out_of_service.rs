@@ -61,8 +61,6 @@ fn a_member_is_migrated_off_a_node_that_is_off_until_the_node_is_in_service_agai
     is_confirmed_by_name(&namespace, &source);
     assert_eq!((out_of_service_taint(&source), uid("db-2")), (String::new(), gone.clone()));
     let mut moving = Running::at_terminal(&namespace, &MOVE);
-    moving.wait_for_output("run these");
-    moving.answer("y");
     moving.wait_for_output("name: ");
     moving.answer(&source.name);
     let done = moving.end();
@@ -109,8 +107,6 @@ fn is_confirmed_by_name(namespace: &Namespace, source: &Node) {
         "{unconfirmed:?}"
     );
     let mut asked = Running::at_terminal(namespace, &MOVE);
-    asked.wait_for_output("run these");
-    asked.answer("y");
     asked.wait_for_output("name: ");
     asked.answer("yes");
     let output = asked.end().combined();

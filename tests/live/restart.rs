@@ -61,10 +61,8 @@ fn mariadb_and_redis_are_restarted_and_rebuilt_without_losing_a_write() {
         db.namespace.refuses(&["restart", set], &["has its own command"]);
         db.kubectl("annotate statefulset SET kubectl-stateful.io/keeps-role=true");
         restart(&db.namespace, set, &[set]);
-        if set == "maria" {
-            db.namespace.refuses(&["rebuild", "maria-0", "--allow", "split-brain"], &["--allow consistency"]);
-        }
-        rebuild(&db.namespace, &format!("{set}-2"), &["--allow", "split-brain"]);
+        // The former primary.
+        rebuild(&db.namespace, &format!("{set}-0"), &[]);
         assert_eq!(db.assert_healthy("restart, rebuild"), format!("{set}-1"));
     }
 }

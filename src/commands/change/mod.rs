@@ -388,8 +388,15 @@ impl Change<'_> {
             let consent = self.consent(shown, &question)?;
             return self.confirm_words(consent, &place, deletion_confirmations(shown.steps())).map(|()| consent);
         };
-        let typed = ui.prompt_text(&format!("type {word} to confirm this {place}"))?;
-        if typed.as_ref() == Some(word) { Ok(Consent::Prompt) } else { Err(not_confirmed()) }
+        self.require_word(&format!("type {word} to confirm this {place}"), word).map(|()| Consent::Prompt)
+    }
+
+    fn require_word(&self, question: &str, word: &str) -> Result<(), Failure> {
+        if self.context.ui.prompt_text(question)?.as_deref() == Some(word) {
+            Ok(())
+        } else {
+            Err(Failure::refused(format!("the input does not match {word}")))
+        }
     }
 
     /// Asks for the word of each confirmation, unless `--yes` is set.
@@ -400,10 +407,7 @@ impl Change<'_> {
         words: impl Iterator<Item = Confirmation>,
     ) -> Result<(), Failure> {
         for Confirmation { statement, word } in words.filter(|_| !matches!(consent, Consent::Flag)) {
-            let typed = self.context.ui.prompt_text(&format!("{statement}: type {word} to confirm {place}"))?;
-            if typed.as_deref() != Some(word.as_str()) {
-                return Err(Failure::refused(format!("the input does not match {word}")));
-            }
+            self.require_word(&format!("{statement}: type {word} to confirm {place}"), &word)?;
         }
         Ok(())
     }
