@@ -49,7 +49,7 @@ pub enum RetainedData {
     Copy,
     /// A copy of a volume that had a read error, or whose node was down.
     Rescued,
-    /// The data of a former primary, whose unreplicated writes were given up when it was fenced.
+    /// The data of a former primary, whose unreplicated writes the failover has discarded.
     Replaced,
     /// Data that the current volume of the member may lack.
     Unique,

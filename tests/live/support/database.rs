@@ -239,7 +239,7 @@ impl Database {
         self.client().until_written(more);
     }
 
-    /// Starts the record of the client anew.
+    /// Clears the record of the client.
     pub(crate) fn forget_writes(&self) {
         self.client().run(": >/tmp/seen; : >/tmp/acknowledged");
     }
