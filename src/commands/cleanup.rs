@@ -1,5 +1,6 @@
 //! `cleanup`: deletes the old volumes of a StatefulSet, and removes the taints that were added for its members.
 
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim};
 
 use super::Context;
@@ -121,11 +122,15 @@ async fn with_leftovers(
 /// Each leftover of a StatefulSet on nodes and volumes, with the command that removes it.
 async fn leftovers(cluster: &Cluster, namespace: &Namespace, set: &WorkloadName) -> Result<Vec<String>, ClusterError> {
     // The name of a pod, or of one of its PVCs.
-    let is_of_member = |name: &str| {
+    let belongs_to = |name: &str, set: &str| {
         name.rsplit_once('-').is_some_and(|(stem, end)| {
-            parse_ordinal(end).is_some() && (stem == set.0 || stem.ends_with(&format!("-{set}")))
+            parse_ordinal(end).is_some() && (stem == set || stem.ends_with(&format!("-{set}")))
         })
     };
+    // The PVCs of `orders-db` end like those of `db`.
+    let existing = cluster.namespaced::<StatefulSet>(namespace).list().await?;
+    let is_of_member =
+        |name: &str| belongs_to(name, set.as_str()) && !existing.iter().any(|other| belongs_to(name, other.name()));
     let mut found = Vec::new();
     let taint_value = relocation_taint_value(namespace, set.as_str());
     for node in cluster.cluster_scoped::<Node>().list().await? {

@@ -155,3 +155,14 @@ fn cleanup_finds_what_the_runs_of_a_deleted_statefulset_have_left() {
     assert!(node["spec"]["taints"][0].is_null() && node["spec"]["unschedulable"] != true, "{node}");
     assert_eq!(scene.object(&volume)["spec"]["persistentVolumeReclaimPolicy"], "Delete");
 }
+
+#[test]
+fn cleanup_does_not_offer_to_erase_the_volume_of_a_statefulset_with_a_similar_name() {
+    let scene = on_three_nodes(
+        &include_str!("../cluster/workloads/redis.yaml")
+            .replace("name: redis\n  labels", "name: orders-redis\n  labels"),
+    );
+    fence(&scene, "orders-redis-0");
+    let missing = scene.run(&["cleanup", "redis"]).expect_exit(2);
+    assert!(!missing.contains("patch pv"), "{missing:?}");
+}
