@@ -75,10 +75,10 @@ fn draw_risks(out: &mut String, plan: &Plan, screen: &Screen) {
 }
 
 /// Writes the ways back for each former primary that is down after a promotion.
-pub fn ways_back(plan: &Plan, absent: &[AbsentMember], screen: &Screen) -> String {
+pub fn ways_back(plan: &Plan, screen: &Screen) -> String {
     let (mut out, set) = (String::new(), &plan.workload);
     let Goal::Promote { to, .. } = &plan.goal else { return out };
-    for AbsentMember { pod, node, is_fenced } in absent {
+    for AbsentMember { pod, node, is_fenced } in &plan.absent {
         let state = if *is_fenced { "is fenced, and its volume is kept" } else { "becomes a replica when it returns" };
         out.push('\n');
         Paragraph {

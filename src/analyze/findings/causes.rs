@@ -228,7 +228,6 @@ impl<'s, 'a> Causes<'s, 'a> {
             code if ordinal.is_fenced() && FENCED.contains(&code) => pod(&[Code::MemberFenced]),
             Code::VolumeNodeNotReady | Code::PodStuckTerminating => node_down(),
             Code::ClaimPending if finding.severity == Severity::Note => pod(POD),
-
             Code::PodPending => node_down().or_else(|| self.storage(ordinal, STORAGE)).or_else(|| {
                 let blocked = || node(&[Code::NodeOutOfService, Code::NodePressure]);
                 self.storage(ordinal, SCHEDULING).or_else(blocked).filter(|_| is_unscheduled)

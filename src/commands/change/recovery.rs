@@ -329,7 +329,7 @@ impl Change<'_> {
         close(run, JournalEvent::Finished, journals).await?;
         let ((kind, message), set, ui) =
             (super::report::describe_stop(stop, run), &run.plan.workload, &self.context.ui);
-        ui.print_stderr(&plan::ways_back(&run.plan, &run.plan.absent, &ui.stderr_screen()));
+        ui.print_stderr(&plan::ways_back(&run.plan, &ui.stderr_screen()));
         let rejoining = run.plan.steps().find_map(|step| {
             if let Effect::Fence { member, fenced: false, .. } = &step.effect { Some(member) } else { None }
         });

@@ -121,7 +121,7 @@ impl Change<'_> {
         let ui = &self.context.ui;
         if self.args.data_format().is_none() {
             ui.print_stderr(&plan::notes(&plan.notes, &ui.stderr_screen()));
-            ui.print_stderr(&plan::ways_back(plan, &plan.absent, &ui.stderr_screen()));
+            ui.print_stderr(&plan::ways_back(plan, &ui.stderr_screen()));
         }
         Ok(())
     }

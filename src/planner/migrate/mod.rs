@@ -4,7 +4,6 @@
 mod claims;
 mod cleanup;
 mod copy;
-
 mod fit;
 mod maintenance;
 mod objections;
