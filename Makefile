@@ -43,6 +43,7 @@ bench: ## measure the plugin against kubectl and the engines' own tools: 30,000 
 	tests/bench/scaling
 	tests/bench/promote
 	tests/bench/restart
+	EXCHANGE=1 tests/bench/restart
 	tests/bench/migrate
 	tests/bench/mover
 

@@ -75,7 +75,7 @@ impl Checker<'_> {
                 Some(objections.into_iter().filter(|one| one.kind != ObjectionKind::Transient).collect())
             }
             Request::Promote { to: primary, .. } => {
-                let request = Promote { last_promoted, ..Promote::default() };
+                let request = Promote { last_promoted, may_exchange: true, ..Promote::default() };
                 let situation = promoted(&request)?;
                 let members =
                     situation.statefulsets().flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal)));
@@ -111,7 +111,12 @@ impl Checker<'_> {
             }
             // The plan itself needs the data loss, which only the command measures.
             Request::Failover(_) => {
-                let request = Promote { failover: Some(AcceptedLoss::Confirm), last_promoted, ..Promote::default() };
+                let request = Promote {
+                    failover: Some(AcceptedLoss::Confirm),
+                    last_promoted,
+                    may_exchange: true,
+                    ..Promote::default()
+                };
                 match planner::candidates(&promoted(&request)?, &request) {
                     Ok(candidates) => candidates.into_iter().next().map(|best| best.objections),
                     Err(refusal) => Some(refusal.objections),

@@ -120,6 +120,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         },
         verify_write: args.verify_write,
         replaces_pod: false,
+        may_exchange: true,
         failover: args.failover.then_some(match args.accept_loss {
             Some(accepted) => accepted,
             None if args.plan.change.skips_confirmation() => AcceptedLoss::Bytes(0),

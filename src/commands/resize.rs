@@ -71,10 +71,11 @@ impl TemplateArgs {
         bytes: Option<u64>,
         class: Option<String>,
     ) -> Result<StorageChange, Failure> {
-        let names: Vec<&String> = set.claim_templates.iter().map(|template| &template.name).collect();
+        let names: Vec<&str> =
+            set.claims_of(&set.pod_name(set.first_ordinal)).into_iter().map(|(volume, _)| volume).collect();
         let template = match (&self.pvc, &names[..]) {
-            (Some(name), _) if names.contains(&name) => name.clone(),
-            (None, [only]) => (*only).clone(),
+            (Some(name), _) if names.contains(&name.as_str()) => name.clone(),
+            (None, [only]) => (*only).to_owned(),
             (_, []) => {
                 return Err(Failure::new(FailureKind::Usage, format!("{} has no volumeClaimTemplate", set.display())));
             }

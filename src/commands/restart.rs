@@ -17,7 +17,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{Allow, ContainerState, Overrides, Phase, Pod, Revision, Snapshot, Workload, WorkloadName};
 use crate::phrase;
-use crate::plan::{Goal, Plan, RestartKind, Revert, RollingRestart, StorageChange, WorkloadRef};
+use crate::plan::{Plan, RestartKind, Revert, RollingRestart, StorageChange, WorkloadRef};
 use crate::planner::{Restart, Situation, select_pods};
 
 /// How many lines of the log of a broken pod are shown, and how many changes of a template.
@@ -176,9 +176,7 @@ impl RollingArgs {
         rolling.changes_startup = changes.iter().any(|(_, changes_startup)| *changes_startup);
         if !situation.is_ready() {
             let runs = journals.runs().await.map_err(|error| super::journal_args::journal_failure(&error))?;
-            if let Some(Goal::Promote { to, .. }) = runs.last_promotion().map(|run| &run.plan.goal) {
-                rolling.last_promoted = Some(to.clone());
-            }
+            rolling.last_promoted = runs.last_promotion().and_then(|run| run.plan.goal.new_primary()).cloned();
         }
         let restart = Restart { rolling, overrides };
         let mut findings = broken_pods(cluster, &situation, &snapshot).await;

@@ -27,7 +27,7 @@ pub struct Args {
     /// ID of the run [default: the latest run that can be resumed or undone]
     #[arg(long, value_name = "ID")]
     run: Option<String>,
-    /// Volume on which a migrated member continues, if it may have written to more than one
+    /// Volume on which a member continues after a migration or an exchange, if it may have written to more than one
     #[arg(long, value_enum, value_name = "old|new|current")]
     volume: Option<VolumeChoice>,
     #[command(flatten)]

@@ -30,7 +30,7 @@ pub use fingerprint::Evidence;
 pub use operation::IdLookup;
 pub(crate) use operation::Operations;
 pub use promotion::{
-    AcceptedLoss, DataLoss, FailedPrimary, FailoverManager, MemberServer, OldPrimary, Promoter, Promotion,
+    AcceptedLoss, DataLoss, FailedPrimary, FailoverManager, Handover, MemberServer, OldPrimary, Promoter, Promotion,
     PromotionRequest, Redirect, Rejoin, RepairRequest, SwitchoverPath,
 };
 pub(crate) use rebuild::Resync;

@@ -24,6 +24,10 @@ pub struct Promoter {
     pub manager: FailoverManager,
     /// Returns why the server in a container may lose its role when its pod is recreated.
     pub unsaved_role: fn(&ProbeAnswers<'_>, &Workload, &PodName, &ContainerName) -> Option<String>,
+    /// Returns why the servers of an installation cannot take other roles, so that a promotion must exchange volumes.
+    pub why_primary_stays: fn(&ProbeAnswers<'_>, &Workload, &PodName) -> Option<Objection>,
+    /// Whether volumes that an exchange has left fenced can rejoin. Otherwise their member is rebuilt.
+    pub rejoins_after_exchange: bool,
     /// The evidence that the volume of a replica has the configuration of a primary, as after a manual switchover.
     pub saved_as_primary: fn(&ProbeAnswers<'_>, &Workload, &PodName, &ContainerName) -> Option<String>,
 }
@@ -38,6 +42,8 @@ pub struct FailoverManager {
     pub check_no_other: fn(&ProbeAnswers<'_>) -> Option<Objection>,
     /// Returns the checks that it is not about to replace a primary. Only then may the fence of an abandoned run end.
     pub stays_primary: fn(&MemberServer) -> Vec<Check>,
+    /// Returns the steps that make it forget pods that no longer exist; with `true` also if it lists none yet.
+    pub forget_former_pods: fn(&ProbeAnswers<'_>, bool) -> Vec<Step>,
     /// The hint for a failover that is refused because too few members are up.
     pub quorum_loss_hint: fn(&ProbeAnswers<'_>) -> Option<&'static str>,
 }
@@ -48,6 +54,7 @@ impl FailoverManager {
         overrules_operator: false,
         check_no_other: |_| None,
         stays_primary: |_| Vec::new(),
+        forget_former_pods: |_, _| Vec::new(),
         quorum_loss_hint: |_| None,
     };
 }
@@ -67,6 +74,8 @@ impl Promoter {
             shard_primary_of: |_, _| None,
             manager: FailoverManager::NONE,
             unsaved_role: |_, _, _, _| None,
+            why_primary_stays: |_, _, _| None,
+            rejoins_after_exchange: true,
             saved_as_primary: |_, _, _, _| None,
         }
     }
@@ -306,6 +315,8 @@ pub struct PromotionRequest<'a> {
     /// The new primary.
     pub candidate: MemberServer,
     pub old_primary: OldPrimary,
+    /// In an exchange of volumes: the old primary, in whose pod the data of the candidate starts again.
+    pub exchange: Option<MemberServer>,
     /// The other replicas.
     pub siblings: Vec<MemberServer>,
     /// The replicas that a failover leaves out, because they do not respond or have diverged.
@@ -318,6 +329,8 @@ pub struct PromotionRequest<'a> {
     pub path: SwitchoverPath,
     /// Whether pods of this revision have restarted as replicas before.
     pub restart_is_safe: bool,
+    /// The Service of a proxy that was installed with the database, and finds the primary by itself.
+    pub proxy: Option<String>,
     /// The host through which to test a write at the end, if requested.
     pub verify_host: Option<String>,
     /// The current restart back-off of the old primary's container, in seconds.
@@ -369,6 +382,30 @@ impl RepairRequest<'_> {
     }
 }
 
+impl PromotionRequest<'_> {
+    /// The member that is the primary afterwards.
+    pub(crate) fn new_primary(&self) -> &MemberServer {
+        self.exchange.as_ref().unwrap_or(&self.candidate)
+    }
+}
+
+/// An engine's part of an exchange of volumes. There, `promote` makes the data of the candidate ready to start as the primary.
+#[derive(Clone, Debug, Default)]
+pub struct Handover {
+    /// The preconditions of deleting the pod of the primary.
+    pub may_stop: Vec<Check>,
+    /// What an undo requires once the promotion has begun, if the role of the candidate does not show it.
+    pub is_unpromoted: Option<Check>,
+    /// What is awaited afterwards, before the promotion.
+    pub stopped_when: Vec<Check>,
+    /// The checks that the primary has started with the data of the candidate.
+    pub started_when: Vec<Check>,
+    /// The steps until it accepts writes.
+    pub take_over: Vec<Step>,
+    /// The steps that attach the candidate, once it has the volumes of the old primary.
+    pub demote: Vec<Step>,
+}
+
 /// An engine's plan for a switchover or failover. The steps are in the order of execution; clients are redirected right before or after
 /// `promote`.
 #[derive(Clone, Debug, Default)]
@@ -409,6 +446,10 @@ pub struct Promotion {
     /// In a failover where a manager makes the failed primary a replica: the check for its rejoin. The failed primary's pod is deleted only
     /// once there is a new primary, because it would still be the primary if it restarted before.
     pub rejoins_when: Option<Check>,
+    pub handover: Handover,
+    /// Whether the failover manager promotes the candidate only while the old primary is down. `promote` then waits for that, and `handover` has
+    /// the checks before the pod is deleted and the steps after it may start again.
+    pub needs_absence: bool,
     /// When clients are redirected.
     pub redirect: Redirect,
     /// Whether this run proves that pods of this revision restart as replicas.
@@ -435,6 +476,13 @@ impl Promotion {
         };
         Self::refused(vec![objection])
     }
+}
+
+/// A step that only waits until a check holds.
+pub(crate) fn wait_until(check: Check, timeout: Timeout) -> Step {
+    let effect = Effect::Wait { description: format!("wait until {check}") };
+    let undo = Undo::NotNeeded { why: "waiting changes nothing".to_owned() };
+    Step { ensures: vec![check], ..Step::idempotent(effect, undo, timeout) }
 }
 
 /// A step without preconditions.

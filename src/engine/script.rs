@@ -17,12 +17,21 @@ const SET_TMPDIR: &str = "export TMPDIR=/dev/shm\n";
 
 /// Builds the command of a script that changes nothing.
 pub(crate) fn probe_argv(script: &str, args: &[&str]) -> Vec<String> {
-    argv(&[SET_TMPDIR, PROBE_PRELUDE, script], args)
+    argv(&[SET_TMPDIR, PROBE_PRELUDE, line_functions(script), script], args)
 }
 
 /// Builds the command of a script that changes something, or whose output another command reads.
 pub(crate) fn change_argv(script: &str, args: &[&str]) -> Vec<String> {
-    argv(&[SET_TMPDIR, CHANGE_PRELUDE, script], args)
+    argv(&[SET_TMPDIR, CHANGE_PRELUDE, line_functions(script), script], args)
+}
+
+/// The functions that filter lines, if a script calls one.
+fn line_functions(script: &str) -> &'static str {
+    if ["values_of ", "values_after ", "shorten "].iter().any(|call| script.contains(call)) {
+        include_str!("lines.sh")
+    } else {
+        ""
+    }
 }
 
 /// Joins the parts of a script without their comments, a third of the text: shells read it byte by byte.

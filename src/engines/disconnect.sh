@@ -10,4 +10,4 @@ disconnect_repeatedly() {
   done
 }
 # The number of TCP connections that this pod has accepted. A client that disconnects after an error is in no list of sessions.
-accepted_connections() { grep '^Tcp: [0-9]' /proc/net/snmp | cut -d ' ' -f 7; }
+accepted_connections() { values_of 'Tcp: ' </proc/net/snmp | tail -n 1 | cut -d ' ' -f 6; }

@@ -109,9 +109,8 @@ impl<'a> LiveCluster<'a> {
     /// # Errors
     /// If it was refused, or if it is unknown whether it was applied.
     pub async fn send_with_mode(&self, effect: &Effect, mode: RequestMode) -> Result<(), SendError> {
-        let workload = &self.plan.workload;
-        let namespace = &workload.namespace;
-        let cluster = self.cluster;
+        let (cluster, workload, namespace) = (self.cluster, &self.plan.workload, &self.plan.workload.namespace);
+        let fence = |volumes| Fence { cluster, namespace, volumes };
         match effect {
             Effect::SetReplicas { from, to } => Ok(statefulset::scale(cluster, workload, (*from, *to), mode).await?),
             Effect::DeleteClaim { claim } => {
@@ -127,9 +126,7 @@ impl<'a> LiveCluster<'a> {
             Effect::HoldRollout { set, held } => Ok(rollout::hold(cluster, set, *held, mode).await?),
             Effect::SetTemplate { set, from, to } => Ok(rollout::set_template(cluster, set, (from, to), mode).await?),
             Effect::Cordon { node, cordoned } => Ok(nodes::cordon(cluster, node, *cordoned, mode).await?),
-            Effect::Fence { volumes, fenced: true, .. } => {
-                require_done(Fence { cluster, namespace, volumes }.raise(mode).await?)
-            }
+            Effect::Fence { volumes, fenced: true, .. } => require_done(fence(volumes).raise(mode).await?),
             Effect::OutOfService { node, tainted, member } => {
                 Ok(nodes::set_out_of_service(cluster, node, *tainted, (namespace, member), mode).await?)
             }
@@ -148,6 +145,7 @@ impl<'a> LiveCluster<'a> {
             | Effect::DeleteHelperPod { .. }
             | Effect::SnapshotClaims { .. }
             | Effect::Fence { .. }
+            | Effect::Rebind(_)
             | Effect::Relocate { .. }
                 if mode == RequestMode::DryRun =>
             {
@@ -160,7 +158,8 @@ impl<'a> LiveCluster<'a> {
             Effect::Relocate { stage, relocation } => Box::pin(self.run_relocation_stage(*stage, relocation)).await,
             Effect::RunHelperPod(helper) => self.run_helper_pod(helper).await,
             Effect::DeleteHelperPod { helper, member, fenced } => self.delete_helper_pod(helper, member, fenced).await,
-            Effect::Fence { volumes, .. } => require_done(Fence { cluster, namespace, volumes }.lift().await?),
+            Effect::Fence { volumes, .. } => require_done(fence(volumes).lift().await?),
+            Effect::Rebind(rebinding) => require_done(Box::pin(fence(&[]).rebind(rebinding)).await?),
             Effect::Pipe { from, into, description: _ } => {
                 self.ensure_same_member(&into.pod).await?;
                 self.pipe(from, &self.command(&into.pod.name, &into.container, &into.operation).await?).await
@@ -183,13 +182,20 @@ impl<'a> LiveCluster<'a> {
     async fn delete_pod(&self, pod: &ObjectRef, mut grace_seconds: u32, mode: RequestMode) -> Result<(), SendError> {
         statefulset::member_uid(self.cluster, self.plan, &pod.name).await?;
         let pods = self.cluster.namespaced::<core::Pod>(&self.plan.workload.namespace).with_mode(mode);
-        if grace_seconds == 0
-            && let Some(node) = pods.find_same(&pod.name, &pod.uid).await?.as_ref().and_then(|found| found.node())
-            && self.cluster.cluster_scoped::<core::Node>().find(node).await?.is_some_and(|node| node.is_ready())
-        {
-            grace_seconds = 1;
+        if grace_seconds == 0 {
+            // The out-of-service taint may have removed it.
+            let Some(found) = pods.find_same(&pod.name, &pod.uid).await? else { return Ok(()) };
+            if let Some(node) = found.node()
+                && self.cluster.cluster_scoped::<core::Node>().find(node).await?.is_some_and(|node| node.is_ready())
+            {
+                grace_seconds = 1;
+            }
         }
-        Ok(pods.delete_with(&pod.name, pod.uid.as_str(), json!({"gracePeriodSeconds": grace_seconds})).await?)
+        pods.delete_with(&pod.name, pod.uid.as_str(), json!({"gracePeriodSeconds": grace_seconds})).await?;
+        if mode == RequestMode::Apply && self.plan.goal.new_primary().is_some() && grace_seconds > 1 {
+            self.evictions.borrow_mut().push(Eviction::begin(pod.clone(), Duration::from_secs(grace_seconds.into())));
+        }
+        Ok(())
     }
 
     async fn label(

@@ -359,8 +359,11 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                     // A drain can take hours, and each attempt may start a JVM.
                     let backoff = (started.elapsed() / 5).max(attempt.elapsed()).clamp(FIRST_PAUSE, MAX_BACKOFF);
                     // A command in a container is more expensive than a request to the API server.
-                    let shortest =
-                        if matches!(step.effect, Effect::Relocate { .. }) { Duration::ZERO } else { FIRST_PAUSE };
+                    let shortest = if matches!(step.effect, Effect::Relocate { .. } | Effect::Rebind(_)) {
+                        Duration::ZERO
+                    } else {
+                        FIRST_PAUSE
+                    };
                     self.wait(&wait, self.downtime_interval(&wait).map_or(backoff, |interval| interval.max(shortest)))
                         .await?;
                     // The roles may have changed while this step waited.

@@ -50,7 +50,7 @@ impl StoredRuns {
     /// The member that the newest promotion may have made the primary.
     pub fn last_promoted(&self) -> Option<&PodName> {
         let run = self.promotions().rfind(|run| run.has_started_point_of_no_return())?;
-        if let Goal::Promote { to, .. } = &run.plan.goal { Some(to) } else { None }
+        run.plan.goal.new_primary()
     }
 
     /// The newest promotion that has fenced a member.
@@ -61,9 +61,8 @@ impl StoredRuns {
     }
 
     fn promotions(&self) -> impl DoubleEndedIterator<Item = &Run> {
-        let counts = |run: &&Run| {
-            matches!(run.plan.goal, Goal::Promote { .. }) && !matches!(run.status(), RunStatus::Undone { .. })
-        };
+        let counts =
+            |run: &&Run| run.plan.goal.new_primary().is_some() && !matches!(run.status(), RunStatus::Undone { .. });
         self.readable().filter(counts)
     }
 

@@ -221,6 +221,8 @@ pub enum Code {
     MinReplicasUnmet,
     /// Too few sentinels can agree on a failover.
     SentinelQuorum,
+    /// Sentinels list replicas or sentinels whose pods no longer exist.
+    SentinelStale,
     /// A sentinel monitors another primary.
     SentinelWrongMaster,
     /// A sentinel cannot reach a primary that responds.

@@ -66,8 +66,7 @@ pub struct Snapshot {
 impl Snapshot {
     /// The PVCs of a member that name a PV, each with that PV.
     pub fn volumes_of(&self, set: &Workload, member: &PodName) -> impl Iterator<Item = (&Claim, &Volume)> {
-        set.claim_templates.iter().filter_map(move |template| {
-            let name = format!("{}-{member}", template.name);
+        set.claims_of(member).into_iter().filter_map(move |(_, name)| {
             let claim =
                 self.claims.iter().find(|one| one.meta.namespace == set.meta.namespace && one.meta.name == name)?;
             Some((claim, self.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)?))

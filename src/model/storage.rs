@@ -29,6 +29,9 @@ pub const FENCE_LABEL: &str = "kubectl-stateful.io/fenced";
 /// The uid in the reference of a fenced PV. No PVC has it.
 pub const FENCED_UID: &str = "fenced";
 
+/// The annotation of a PVC that has taken over the volume of an older one, with the creation time of that.
+pub const DATA_SINCE_ANNOTATION: &str = "kubectl-stateful.io/data-since";
+
 /// The name of the temporary PVC with which a helper pod mounts the fenced volume of a PVC.
 pub fn lent_claim_name(claim: &str) -> String {
     format!("kubectl-stateful-fenced-{claim}")
@@ -92,7 +95,7 @@ impl RetainedData {
             Self::Copy => format!("an unused copy of the data of {member}"),
             Self::Rescued => format!("a copy of the data of {member}, whose own volume could not be read"),
             Self::Replaced => {
-                format!("the data of {member} as the former primary, with any writes that its successor never received")
+                "the data of the former primary, with any writes that its successor never received".to_owned()
             }
             Self::Unique => format!("data of {member} that its current volume may lack"),
         }
@@ -130,6 +133,8 @@ pub fn copy_claim_name(claim: &str) -> String {
 pub struct Claim {
     /// Identity, labels, owners.
     pub meta: Meta,
+    /// Whether it has got the volume of another member. The creation time in `meta` is then that of the PVC of that member.
+    pub is_exchanged: bool,
     /// `Pending`, `Bound` or `Lost`.
     pub phase: String,
     /// The requested storage class.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::ClaimName;
 use super::{ContainerName, Meta, PodName, SchedulingRules, Selector, Subject, WorkloadName};
 
 /// The annotation of a StatefulSet with the name of its database. It overrides every other evidence.
@@ -51,6 +52,8 @@ pub struct Workload {
     pub template: PodTemplate,
     /// `spec.volumeClaimTemplates`.
     pub claim_templates: Vec<ClaimTemplate>,
+    /// The PVCs that the pod template names, each with the name of its volume there.
+    pub plain_claims: Vec<(String, ClaimName)>,
     /// The status that its controller reports.
     pub status: WorkloadStatus,
     /// `metadata.generation`: increases with each change of the spec.
@@ -96,6 +99,14 @@ impl Workload {
                 || ["REDIS_MASTER_HOST", "VALKEY_PRIMARY_HOST", "VALKEY_MASTER_HOST"].contains(&name.as_str())
         };
         self.template.containers.iter().flat_map(|container| &container.env_names).find(sets_role).map(String::as_str)
+    }
+
+    /// The PVCs that only this member uses, each with the name of its volume: those of the templates, or else the plain ones of an only member.
+    pub fn claims_of(&self, member: &PodName) -> Vec<(&str, String)> {
+        let plain = self.plain_claims.iter().filter(|_| self.claim_templates.is_empty() && self.replicas <= 1);
+        let templates =
+            self.claim_templates.iter().map(|template| (template.name.as_str(), format!("{}-{member}", template.name)));
+        templates.chain(plain.map(|(volume, claim)| (volume.as_str(), claim.0.clone()))).collect()
     }
 
     /// Describes the init containers that can write to a volume of a container: "clone writes to volume data".
@@ -249,6 +260,10 @@ pub struct ContainerSpec {
     pub env_names: Vec<String>,
     /// Its volume mounts: volume name and path.
     pub mounts: Vec<(String, String)>,
+    /// The mount paths that show only a part of their volume, each with its `subPath` or `subPathExpr`.
+    pub sub_paths: BTreeMap<String, String>,
+    /// The data directory, if `PGDATA` or `--datadir` sets it.
+    pub data_directory: Option<String>,
     /// Whether it has a readiness probe. Without one, "ready" only means "started".
     pub readiness_probe: bool,
     /// Whether it starts the server with the image's own entrypoint. A `command`, or a script in `args`, may do anything.

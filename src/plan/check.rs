@@ -124,6 +124,10 @@ pub enum MemberIs {
     },
     /// Like `ScheduledOn`, and ready.
     RunningOn { to: Option<NodeName>, claims: Vec<ObjectRef> },
+    /// Not known to be unable to start, as with a crash loop. It ends a wait that could only time out.
+    NotFailing,
+    /// With a ready pod.
+    Ready,
     /// A new member of the cluster of the others that has caught up.
     InSync,
     /// Back in its cluster with a role, and with all its data.

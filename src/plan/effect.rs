@@ -129,6 +129,8 @@ pub enum Effect {
     },
     /// Takes its volumes from a member, so that no new pod of it can start, or returns them. See [`FENCE_LABEL`](crate::model::FENCE_LABEL).
     Fence { member: PodName, volumes: Vec<BoundVolume>, fenced: bool },
+    /// Gives a fenced member other fenced volumes.
+    Rebind(Box<Rebinding>),
     /// Adds the out-of-service taint to a node that is down, or removes it. With the taint, Kubernetes force-deletes the pods there and
     /// detaches their volumes without its kubelet.
     OutOfService {
@@ -141,7 +143,7 @@ pub enum Effect {
     /// Deletes a pod. The StatefulSet controller recreates it.
     DeletePod {
         pod: ObjectRef,
-        /// The grace period in seconds. 0 does not wait for a kubelet that is down, and is only for a member that gets new volumes.
+        /// The grace period in seconds. 0 does not wait for a kubelet that is down, and is only for a member that gets other volumes.
         grace_seconds: u32,
     },
     /// Evicts a pod, which respects PDBs. The StatefulSet controller recreates it.
@@ -173,6 +175,28 @@ pub enum Effect {
 pub struct BoundVolume {
     pub claim: ObjectRef,
     pub volume: ObjectRef,
+}
+
+/// The new volumes of a member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rebinding {
+    pub member: PodName,
+    /// The member that has had them.
+    pub source: PodName,
+    pub claims: Vec<ReboundClaim>,
+    /// Whether it stays fenced.
+    pub fenced: bool,
+}
+
+/// A PVC that is replaced by one with another PV.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReboundClaim {
+    pub name: String,
+    pub from: ObjectRef,
+    pub to: ObjectRef,
+    /// When the PVC that has had the new PV was created.
+    pub data_since: Option<jiff::Timestamp>,
 }
 
 /// The volumes of a helper pod.
@@ -288,6 +312,15 @@ impl std::fmt::Display for Effect {
             }
             Self::Fence { member, fenced: true, .. } => write!(f, "fence {member}: unbind its volumes, and keep them"),
             Self::Fence { member, fenced: false, .. } => write!(f, "unfence {member}: bind its volumes again"),
+            Self::Rebind(rebinding) => match rebinding.as_ref() {
+                Rebinding { member, source, .. } if member == source => {
+                    write!(f, "start {member} with its own volumes again")
+                }
+                Rebinding { member, source, fenced: true, .. } => {
+                    write!(f, "give {member} the old volumes of {source}, and keep it fenced")
+                }
+                Rebinding { member, source, .. } => write!(f, "start {member} with the old volumes of {source}"),
+            },
             Self::DeletePod { pod, grace_seconds: 0 } => write!(f, "force-delete pod/{}", pod.name),
             Self::DeletePod { pod, .. } => write!(f, "delete pod/{}", pod.name),
             Self::Evict { pod } => write!(f, "evict pod/{}", pod.name),
@@ -362,6 +395,7 @@ impl Effect {
                 vec![member.as_str()]
             }
             Self::Relocate { relocation, .. } => vec![relocation.member.as_str()],
+            Self::Rebind(rebinding) => vec![rebinding.member.as_str()],
             Self::Resize(ResizeEffect::Pod { member, .. }) => vec![member.as_str()],
             Self::Command { .. }
             | Self::Poll { .. }
@@ -417,6 +451,7 @@ impl Effect {
                 verbs.map(|verb| Permission::new(verb, "", "persistentvolumes")).collect()
             }
             Self::Fence { .. } => storage_permissions(&["get", "patch"]),
+            Self::Rebind(_) => storage_permissions(&["get", "patch", "create", "delete"]),
             Self::Cordon { .. } | Self::OutOfService { .. } => {
                 vec![Permission::new("get", "", "nodes"), Permission::new("patch", "", "nodes")]
             }

@@ -34,7 +34,10 @@ use crate::model::{
 pub use check::{
     Check, ClaimIs, EngineCheck, HelperIs, MemberIs, NodeIs, PodIs, RolesHave, RouteIs, SafeTo, SetHas, VolumeIs,
 };
-pub use effect::{AppliedWhen, BoundVolume, Effect, EndpointTarget, HELPER_INPUT, HelperPod, HelperVolumes, Process};
+pub use effect::{
+    AppliedWhen, BoundVolume, Effect, EndpointTarget, HELPER_INPUT, HelperPod, HelperVolumes, Process, Rebinding,
+    ReboundClaim,
+};
 pub use event::{Amount, Event};
 pub use operation::Operation;
 pub use permission::Permission;
@@ -126,6 +129,13 @@ pub enum Goal {
         /// Whether it is a failover, which discards the unreplicated transactions of the old primary.
         failover: bool,
     },
+    /// Give the primary the volumes of a replica, and that replica the volumes of the primary.
+    Exchange {
+        primary: PodName,
+        candidate: PodName,
+        /// Whether it is a failover, which discards the unreplicated transactions on the volumes of the primary.
+        failover: bool,
+    },
     /// Migrate a member to another node.
     Migrate {
         pod: PodName,
@@ -158,6 +168,13 @@ pub enum Goal {
     },
 }
 
+impl Goal {
+    /// The member that is the primary after a promotion; `None` for other goals.
+    pub fn new_primary(&self) -> Option<&PodName> {
+        if let Self::Promote { to: primary, .. } | Self::Exchange { primary, .. } = self { Some(primary) } else { None }
+    }
+}
+
 impl std::fmt::Display for Goal {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
@@ -176,6 +193,9 @@ impl std::fmt::Display for Goal {
             }
             Self::Migrate { pod, to: None, empty: true, .. } => write!(f, "rebuild {pod}"),
             Self::Migrate { pod, from, to: None, .. } => write!(f, "migrate {pod} off {from}"),
+            Self::Exchange { primary, candidate, failover } => {
+                write!(f, "{} {primary} <-> {candidate}", if *failover { "failover" } else { "promote" })
+            }
             Self::Cleanup => write!(f, "cleanup"),
             Self::Restart { pod } => write!(f, "restart {pod}"),
             Self::Rollout { held: true } => write!(f, "hold rollout"),
@@ -299,6 +319,13 @@ impl Plan {
     /// The rolling restart that it is a part of.
     pub fn rolling(&self) -> Option<&RollingRestart> {
         if let Some(Sequence::Rolling(rolling)) = &self.part_of { Some(rolling) } else { None }
+    }
+
+    /// The steps that give a member other volumes.
+    pub fn rebindings(&self) -> impl Iterator<Item = (usize, &Rebinding)> {
+        self.steps().enumerate().filter_map(|(index, step)| {
+            if let Effect::Rebind(rebinding) = &step.effect { Some((index, rebinding.as_ref())) } else { None }
+        })
     }
 
     /// Whether it deletes the pod of a member.

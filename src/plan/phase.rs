@@ -108,6 +108,9 @@ pub struct UndoRules {
     /// If a step that cannot be undone also keeps all earlier ones in effect: the note that says so.
     #[serde(skip_serializing_if = "is_default")]
     pub barrier: Option<String>,
+    /// The step with which an undo begins after the point of no return of an exchange (`--volume old`).
+    #[serde(skip_serializing_if = "is_default")]
+    pub way_back: Option<Box<Step>>,
     /// A step for the end of the undo.
     #[serde(skip_serializing_if = "is_default")]
     pub finally: Option<Box<Step>>,

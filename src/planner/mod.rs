@@ -45,7 +45,8 @@ pub use scale::down::{ScaleDown, scale_down};
 pub use scale::up::{ScaleUp, scale_up};
 pub use scope::{out_of_scope, scope_reads, validate};
 pub use situation::Situation;
-pub use undo::{check_reversible, lost_source, undo, undo_risks};
+pub use stop::downtime_note;
+pub use undo::{check_reversible, lost_source, promoting_pod, undo, undo_risks, way_back};
 pub use verified::{require_verified_engine, unverified_objection};
 
 use crate::model::Objection;

@@ -20,6 +20,7 @@ pub fn validate(plan: &Plan) -> Result<(), String> {
     require(plan.others.iter().all(is_sibling), "it refers to a StatefulSet in another namespace")?;
     let reversals: Vec<_> = plan.steps().filter_map(crate::plan::Step::reversed).collect();
     let additions = plan.phases.iter().filter_map(|phase| phase.undo.finally.as_deref());
+    let additions = additions.chain(plan.phases.iter().filter_map(|phase| phase.undo.way_back.as_deref()));
     plan.steps().chain(&reversals).chain(additions).try_for_each(|step| validate_effect(plan, &step.effect))
 }
 
@@ -54,10 +55,15 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
         Effect::Annotate { key, .. } => key == SAFE_RESTART_ANNOTATION,
         Effect::HoldRollout { set, .. } | Effect::SetTemplate { set, .. } => plan.statefulsets().any(|own| own == set),
         Effect::DeletePod { grace_seconds, .. } => {
-            *grace_seconds > 0 || matches!(plan.goal, Goal::Migrate { empty: true, .. })
+            *grace_seconds > 0
+                || matches!(plan.goal, Goal::Migrate { empty: true, .. } | Goal::Exchange { failover: true, .. })
         }
         Effect::Fence { member, volumes, .. } => are_of_member(volumes, member),
-        Effect::Relocate { relocation, .. } => is_valid_relocation(relocation),
+        Effect::Rebind(rebinding) => {
+            is_member(rebinding.source.as_str())
+                && rebinding.claims.iter().all(|one| one.name.ends_with(&format!("-{}", rebinding.member)))
+        }
+        Effect::Relocate { relocation, .. } => is_valid_relocation(plan, relocation),
         Effect::RunHelperPod(helper) => {
             helper.name == helper_pod_name(&helper.member)
                 && are_of_member(helper.volumes.fenced(), &helper.member)
@@ -88,9 +94,14 @@ fn are_of_member(volumes: &[BoundVolume], member: &PodName) -> bool {
     volumes.iter().all(|one| one.claim.name.ends_with(&format!("-{member}")))
 }
 
-fn is_valid_relocation(Relocation { member, source, target, claims, .. }: &Relocation) -> bool {
+fn is_valid_relocation(plan: &Plan, Relocation { member, source, target, claims, .. }: &Relocation) -> bool {
     [source, target].iter().all(|node| node.architecture.is_empty() || is_name(&node.architecture))
-        && claims.iter().all(|one| one.claim.name == format!("{}-{member}", one.template) && is_name(&one.template))
+        && claims.iter().all(|one| {
+            // The name of a plain PVC says nothing: `out_of_scope` compares it with the StatefulSet.
+            let is_plain = plan.claims.contains(&one.claim)
+                && plan.claims.iter().all(|claim| !claim.name.ends_with(&format!("-{member}")));
+            (is_plain || one.claim.name == format!("{}-{member}", one.template)) && is_name(&one.template)
+        })
 }
 
 /// What [`out_of_scope`] must read for these effects.
@@ -99,7 +110,7 @@ pub fn scope_reads<'e>(effects: impl IntoIterator<Item = &'e Effect>) -> Require
     for effect in effects {
         let has_node = !nodes_of(effect).is_empty() || matches!(effect, Effect::OutOfService { .. });
         reads.every_node |= has_node;
-        reads.volumes |= has_node || matches!(effect, Effect::DeleteVolume { .. });
+        reads.volumes |= has_node || matches!(effect, Effect::DeleteVolume { .. } | Effect::Rebind(_));
         reads.endpoints |= matches!(effect, Effect::ReplaceEndpoint { .. });
     }
     reads
@@ -172,6 +183,14 @@ impl Scope<'_> {
             Effect::Fence { volumes, .. } | Effect::DeleteHelperPod { fenced: volumes, .. } => {
                 found.extend(volumes.iter().filter_map(|one| self.foreign_claim(&one.claim)));
             }
+            Effect::Rebind(rebinding) => {
+                for one in &rebinding.claims {
+                    found.extend((!self.is_own_claim(&one.name)).then(|| format!("pvc/{}", one.name)));
+                    found.extend(
+                        [&one.from, &one.to].into_iter().filter_map(|volume| self.foreign_volume(volume, None)),
+                    );
+                }
+            }
             Effect::RunHelperPod(helper) => {
                 found.extend(helper.volumes.fenced().iter().filter_map(|one| self.foreign_claim(&one.claim)));
             }
@@ -204,10 +223,13 @@ impl Scope<'_> {
 
     fn is_own_claim(&self, name: &str) -> bool {
         let member = |template: &str| name.strip_prefix(template)?.strip_prefix('-');
-        self.workload
-            .claim_templates
-            .iter()
-            .any(|template| member(&template.name).and_then(|pod| self.workload.ordinal_of(pod)).is_some())
+        let first = self.workload.claims_of(&self.workload.pod_name(self.workload.first_ordinal));
+        first.iter().any(|(_, claim)| claim == name)
+            || self.snapshot.database_of(self.workload).iter().any(|set| {
+                set.claim_templates
+                    .iter()
+                    .any(|template| member(&template.name).and_then(|pod| set.ordinal_of(pod)).is_some())
+            })
     }
 
     fn foreign_claim(&self, claim: &ObjectRef) -> Option<String> {

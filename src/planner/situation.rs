@@ -11,7 +11,7 @@ use crate::model::{
     Accepted, Change, Claim, ClaimName, Command, ContainerName, Finding, Known, Namespace, Node, NodeName, Objection,
     Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource, Role, Snapshot, Topology, Uid, Volume, Workload, retained_for,
 };
-use crate::plan::{BoundVolume, FORMAT, Goal, ObjectRef, Plan, RunId, WorkloadRef};
+use crate::plan::{BoundVolume, FORMAT, Goal, ObjectRef, Plan, RunId, Step, WorkloadRef};
 
 /// Additional time for the kubelet to stop a pod after its grace period, in seconds.
 const STOP_MARGIN_SECONDS: u64 = 60;
@@ -129,6 +129,11 @@ impl<'a> Situation<'a> {
             .is_some_and(|own| own.predates(members.flat_map(|row| &row.claims).filter_map(|one| claim(&one.name))))
     }
 
+    /// Whether the database has one member, and knows of no other.
+    pub(super) fn is_alone(&self) -> bool {
+        self.database.rows.len() == 1 && self.topology.members_without_pod.value().is_none_or(Vec::is_empty)
+    }
+
     /// Whether a member is the primary.
     pub fn is_primary(&self, pod: &PodName) -> bool {
         self.topology.primaries().any(|member| member.pod == *pod)
@@ -152,6 +157,12 @@ impl<'a> Situation<'a> {
     /// The evidence of a failover manager that this program cannot ask.
     pub(super) fn other_manager(&self) -> Option<Objection> {
         self.with_answers(self.engine.promoter.as_ref()?.manager.check_no_other)
+    }
+
+    /// The steps that make a failover manager forget former pods: those that it lists now, or any that it lists `after_restart`.
+    pub(super) fn manager_cleanup(&self, after_restart: bool) -> Vec<Step> {
+        let forget = self.engine.promoter.as_ref().map(|promoter| promoter.manager.forget_former_pods);
+        forget.map(|forget| self.with_answers(|answers| forget(answers, after_restart))).unwrap_or_default()
     }
 
     /// The name with the namespace: `statefulset/db in shop`.
@@ -242,7 +253,7 @@ impl<'a> Situation<'a> {
         }
     }
 
-    /// Whether a pod has PVCs, and all of them existed when the plan was made.
+    /// Whether a pod has PVCs, and all of them existed when the plan was made, or have the volume that it gives them.
     pub(super) fn has_planned_claims(&self, plan: &Plan, pod: &Pod) -> bool {
         let is_planned = |name: &ClaimName| {
             let claim = self
@@ -250,7 +261,12 @@ impl<'a> Situation<'a> {
                 .claims
                 .iter()
                 .find(|claim| claim.meta.namespace == self.workload.meta.namespace && claim.meta.name == name.0);
-            claim.is_some_and(|claim| plan.claims.iter().any(|one| one.uid == claim.meta.uid))
+            let mut rebound =
+                plan.rebindings().flat_map(|(_, rebinding)| &rebinding.claims).filter(|one| one.name == name.0);
+            claim.is_some_and(|claim| {
+                plan.claims.iter().any(|one| one.uid == claim.meta.uid)
+                    || rebound.any(|one| claim.volume.as_ref().is_some_and(|volume| volume.0 == one.to.name))
+            })
         };
         !pod.claims.is_empty() && pod.claims.iter().all(|(_, name)| is_planned(name))
     }

@@ -1,8 +1,9 @@
 //! Whether a member may stop: the reasons of the column SAFE, as far as they apply to what a command does with it.
 
 use super::Situation;
+use super::promote::why_primary_stays;
 use crate::analyze::facts::{PodState, Row};
-use crate::model::{Code, Objection, PodName, Role, Rule};
+use crate::model::{Code, Objection, Overrides, PodName, Role, Rule};
 
 const NEEDS_OTHERS: &str = "the other members must work without it while it is down";
 
@@ -26,7 +27,9 @@ pub(super) fn may_stop(
     how: Disruption,
     is_demoted_first: bool,
 ) -> Vec<Objection> {
+    let unavoidable = unavoidable(situation, row);
     let applies = |Objection { rule, .. }: &&Objection| match how {
+        _ if unavoidable.contains(rule) && (how != Disruption::Rebuild || *rule == Rule::LastReplica) => false,
         _ if is_demoted_first && matches!(rule, Rule::Primary | Rule::LastCopy) => false,
         // A restart has its own checks of revisions: it may be the way out of a stuck rollout.
         Disruption::Restart => *rule != Rule::Rollout,
@@ -47,6 +50,38 @@ pub(super) fn may_stop(
         Disruption::Restart | Disruption::Move | Disruption::Rebuild => {}
     }
     found
+}
+
+/// The rules that no order of steps could keep in this installation. The plan states what they mean, and is confirmed for that.
+fn unavoidable(situation: &Situation<'_>, row: &Row) -> Vec<Rule> {
+    let mut rules = Vec::new();
+    if situation.is_alone() {
+        rules.extend([Rule::Primary, Rule::LastCopy, Rule::Quorum, Rule::InSync]);
+        rules.extend(situation.engine.is_generic().then_some(Rule::RoleUnconfirmed));
+    } else if situation.is_sole_primary(&row.pod)
+        && why_primary_stays(situation, &row.pod, &Overrides::default()).is_some()
+    {
+        rules.push(Rule::Primary);
+    }
+    rules.extend(has_one_replica(situation).then_some(Rule::LastReplica));
+    rules
+}
+
+fn has_one_replica(situation: &Situation<'_>) -> bool {
+    situation.database.rows.iter().filter(|row| row.wanted).count() == 2
+}
+
+/// What the database lacks while a member is down, if that cannot be avoided.
+pub fn downtime_note(situation: &Situation<'_>, member: &PodName) -> Option<String> {
+    if situation.is_alone() {
+        return Some(format!("{member} is the only member: the database is DOWN until its new pod is ready"));
+    }
+    if situation.is_sole_primary(member) {
+        let why = why_primary_stays(situation, member, &Overrides::default())?;
+        return Some(format!("{member} stays the primary, and writes pause until its new pod is ready: {why}"));
+    }
+    let is_replica = situation.topology.member(member)?.role.value() == Some(&Role::Replica);
+    (is_replica && has_one_replica(situation)).then(|| format!("the primary has no replica while {member} is down"))
 }
 
 /// Whether a rule is about the next pod of a member, and not about the time without it.

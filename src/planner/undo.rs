@@ -15,6 +15,9 @@ const MIN_STEP_TIMEOUT: Timeout = Timeout::seconds(10 * 60);
 /// Plans the undo of a run. A step whose effect may have been sent counts as done: its undo checks whether there is anything to revert.
 pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     let guards = || run.undo_rules().flat_map(|rules| &rules.requires).cloned();
+    if let Some(plan) = way_back(run, id.clone(), now).filter(|_| run.irreversible_reason().is_some()) {
+        return plan;
+    }
     let (mut steps, mut notes) = (Vec::new(), Vec::new());
     let is_protected = run.plan.stage(Stage::Protect).is_some_and(|(step, _)| run.progress(step) == Progress::Done);
     for (index, step, rules) in reverse_order(run) {
@@ -60,6 +63,40 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     let plan = run.plan.sibling(id, Goal::Undo { of: run.plan.id.clone() });
     Plan { made_at: now, unverified: run.plan.unverified, notes, ..plan }
         .with_phases([Phase { holds_after_absence: Vec::from_iter(roles_known), ..Phase::of(steps) }])
+}
+
+/// The pod of the candidate, if an exchange has stopped during the promotion of its data. An [`undo`] needs that pod to cancel the promotion,
+/// and a new one cannot start while it is fenced. Without it there is still the [`way_back`], which loses nothing at this point.
+pub fn promoting_pod(run: &Run) -> Option<&ObjectRef> {
+    let Goal::Exchange { candidate, .. } = &run.plan.goal else { return None };
+    (run.progress(run.plan.point_of_no_return()?) == Progress::Began).then_some(())?;
+    run.plan.steps().find_map(|step| {
+        let Effect::DeletePod { pod, .. } = &step.effect else { return None };
+        (pod.name == candidate.0).then_some(pod)
+    })
+}
+
+/// Plans the return of a primary to its own volumes in an exchange. The data of the candidate may have been promoted, and stays fenced.
+pub fn way_back(run: &Run, id: RunId, now: Timestamp) -> Option<Plan> {
+    let Goal::Exchange { candidate, .. } = &run.plan.goal else { return None };
+    let (last, _) = run.plan.rebindings().last()?;
+    let rebind = run.plan.phases.iter().find_map(|phase| phase.undo.way_back.as_deref());
+    let rebind = rebind.filter(|_| run.progress(last) == Progress::Waiting)?;
+    let is_reverted = |step: &&Step| {
+        !matches!(step.effect, Effect::Fence { .. }) && step.effect.members().last() != Some(&candidate.as_str())
+    };
+    let earlier = run.plan.steps().take(run.plan.point_of_no_return()?).filter(is_reverted).collect::<Vec<_>>();
+    let reversals =
+        earlier.into_iter().rev().filter_map(Step::reversed).map(|step| Step { timeout: MIN_STEP_TIMEOUT, ..step });
+    let stop = run
+        .plan
+        .steps()
+        .filter(|step| matches!(&step.effect, Effect::DeletePod { pod, .. } if pod.name == candidate.0));
+    let steps = stop.map(|step| Step { requires: Vec::new(), ..step.clone() }).chain([rebind.clone()]).chain(reversals);
+    let rebuild = kubectl("stateful rebuild {} -n {}", &[candidate, &run.plan.workload.namespace]);
+    let notes = vec![format!("{candidate} stays fenced, and its volume is kept; afterwards run `{rebuild}`")];
+    let plan = run.plan.sibling(id, Goal::Undo { of: run.plan.id.clone() });
+    Some(Plan { made_at: now, notes, ..plan }.with_phases([Phase::of(steps)]))
 }
 
 /// The steps of a run with their numbers and rules, in the order in which they are undone.
@@ -177,7 +214,9 @@ pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
     // The target node may have failed before the member has started there.
     let can_return =
         run.is_unfinished() && undo.stage(Stage::SwapBack).is_some_and(|(_, relocation)| !relocation.empty);
-    let is_decided = can_return && matches!(undo.volume, Some(VolumeChoice::Old | VolumeChoice::Current));
+    let has_way_back = undo.rebindings().next().is_some();
+    let is_decided = can_return && matches!(undo.volume, Some(VolumeChoice::Old | VolumeChoice::Current))
+        || has_way_back && undo.volume == Some(VolumeChoice::Old);
     let why = run.irreversible_reason().filter(|_| !is_decided)?;
     let past = format!("run {} is past its point of no return", run.plan.id);
     let refuse = |measured: String| Rule::Irreversible.permanent(measured);
@@ -187,7 +226,15 @@ pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
         let command = kubectl("stateful promote {} --to {} -n {}", &[&set.name, from, &set.namespace]);
         let when = if run.is_unfinished() { "once it has finished, " } else { "" };
         refuse(past).hint(format!("{when}switch back with `{command}`"))
-    } else if matches!(run.plan.goal, Goal::Promote { failover: true, .. }) {
+    } else if let (Goal::Exchange { primary, .. }, true) = (&run.plan.goal, has_way_back) {
+        refuse(past).hint(format!(
+            "to start {primary} with its old volumes, without what it has written since, pass --volume old"
+        ))
+    } else if let Goal::Exchange { candidate, failover: false, .. } = &run.plan.goal {
+        let set = &run.plan.workload;
+        let command = kubectl("stateful promote {} --to {} -n {}", &[&set.name, candidate, &set.namespace]);
+        refuse(past).hint(format!("`{command}` exchanges the volumes again"))
+    } else if matches!(run.plan.goal, Goal::Promote { failover: true, .. } | Goal::Exchange { .. }) {
         refuse(format!("{past}: the old primary can only return as a replica"))
     } else {
         let hint = can_return.then(|| "to start it with its older data on its old node, pass --volume old".to_owned());
@@ -199,8 +246,11 @@ pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
 pub fn undo_risks(run: &Run, undo: &Plan) -> Vec<Objection> {
     let risks = run.undo_rules().flat_map(|rules| &rules.risks).map(|(rule, why)| {
         // Text from a journal is never a hint.
-        let condition =
-            if *rule == Rule::OldRole { "if it was a replica" } else { "to discard the newer data of the replicas" };
+        let conditions = [(Rule::OldRole, "if it was a replica"), (Rule::NotPromoted, "if no election is under way")];
+        let condition = conditions
+            .into_iter()
+            .find(|(of, _)| of == rule)
+            .map_or("to discard the newer data of the replicas", |(_, text)| text);
         rule.permanent(why).hint(condition)
     });
     let is_futile = undo.phases.is_empty() && !undo.notes.is_empty();

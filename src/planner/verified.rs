@@ -15,9 +15,11 @@ use crate::plan::{Effect, Goal, Plan};
 pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan, Refusal> {
     let is_untested = |engine: &&Engine| match plan.goal {
         Goal::Migrate { empty: true, .. } => !engine.is_rebuild_verified(),
-        Goal::ScaleDown { .. } | Goal::Promote { .. } | Goal::Migrate { .. } | Goal::Restart { .. } => {
-            !engine.is_verified
-        }
+        Goal::ScaleDown { .. }
+        | Goal::Promote { .. }
+        | Goal::Exchange { .. }
+        | Goal::Migrate { .. }
+        | Goal::Restart { .. } => !engine.is_verified,
         Goal::ScaleUp { .. } if plan.steps().any(|step| matches!(step.effect, Effect::RunHelperPod(_))) => {
             !engine.is_rebuild_verified()
         }

@@ -25,9 +25,17 @@ pub fn line(event: &Event, plan: &Plan, numbered: bool) -> String {
 
 /// The message after the step of a failover with which writes resume. The remaining steps can take much longer.
 pub fn service_restored(step: usize, plan: &Plan, now: jiff::Timestamp) -> Option<String> {
-    let Goal::Promote { from: Some(from), to, failover: true } = &plan.goal else { return None };
+    let (Goal::Promote { from: Some(from), to, failover: true }
+    | Goal::Exchange { primary: from, candidate: to, failover: true }) = &plan.goal
+    else {
+        return None;
+    };
     let outage = plan.failed_at.map(|at| phrase::duration(now.duration_since(at).as_secs()));
     let outage = outage.map(|outage| format!(", {outage} after {from} failed")).unwrap_or_default();
+    if let Goal::Exchange { .. } = plan.goal {
+        return (step == *plan.downtime()?.end())
+            .then(|| format!("{from} has the data of {to}: writes work again{outage}"));
+    }
     let promotion = plan.point_of_no_return()?;
     let routing = plan
         .steps()

@@ -65,6 +65,7 @@ fn operation(goal: &Goal) -> String {
         Goal::ScaleDown { .. }
         | Goal::ScaleUp { .. }
         | Goal::Promote { .. }
+        | Goal::Exchange { .. }
         | Goal::Migrate { .. }
         | Goal::Restart { .. }
         | Goal::Rollout { .. }

@@ -77,7 +77,7 @@ fn draw_risks(out: &mut String, plan: &Plan, screen: &Screen) {
 /// Writes the ways back for each former primary that is down after a promotion.
 pub fn ways_back(plan: &Plan, screen: &Screen) -> String {
     let (mut out, set) = (String::new(), &plan.workload);
-    let Goal::Promote { to, .. } = &plan.goal else { return out };
+    let Some(to) = plan.goal.new_primary() else { return out };
     for AbsentMember { pod, node, is_fenced } in &plan.absent {
         let state = if *is_fenced { "is fenced, and its volume is kept" } else { "becomes a replica when it returns" };
         out.push('\n');
@@ -163,6 +163,12 @@ fn headline(plan: &Plan) -> String {
         Goal::Promote { from: None, to, .. } => format!("repair replication, with {to} as the primary"),
         Goal::Promote { from: Some(from), to, failover } => {
             format!("{} from {from} to {to}", if *failover { "failover" } else { "switchover" })
+        }
+        Goal::Exchange { primary, candidate, failover } => {
+            format!(
+                "{} by exchange of volumes between {primary} and {candidate}",
+                if *failover { "failover" } else { "switchover" }
+            )
         }
         Goal::Migrate { pod, from, to: Some(to), empty } if from == to => {
             format!(

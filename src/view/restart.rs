@@ -111,6 +111,7 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
             format!("{pod} migrated{}", down.unwrap_or_default())
         }
         Goal::Promote { .. }
+        | Goal::Exchange { .. }
         | Goal::Rollout { .. }
         | Goal::Resize(_)
         | Goal::Snapshot

@@ -109,12 +109,15 @@ struct Port {
     container_port: i32,
 }
 
-/// The name of an environment variable. Its value is not even decoded.
+/// An environment variable. Its value may be a password: it is never written, and only that of `PGDATA` is kept.
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct EnvName {
     #[prost(string, tag = "1")]
     name: String,
+    #[prost(string, tag = "2")]
+    #[serde(skip_serializing)]
+    value: String,
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
@@ -127,6 +130,12 @@ struct Mount {
     #[prost(string, tag = "3")]
     #[serde(rename = "mountPath")]
     path: String,
+    #[prost(string, tag = "4")]
+    #[serde(skip_serializing_if = "String::is_empty")]
+    sub_path: String,
+    #[prost(string, tag = "6")]
+    #[serde(skip_serializing_if = "String::is_empty")]
+    sub_path_expr: String,
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
@@ -239,6 +248,13 @@ impl From<Pod> for model::Pod {
     }
 }
 
+impl PodSpec {
+    /// Its PVCs, each with the name of its volume.
+    pub(super) fn claims(&self) -> Vec<(String, model::ClaimName)> {
+        self.volumes.iter().cloned().filter_map(claim_of).collect()
+    }
+}
+
 fn claim_of(volume: Volume) -> Option<(String, model::ClaimName)> {
     Some((volume.name, volume.source?.persistent_volume_claim?.claim_name.into()))
 }
@@ -271,7 +287,15 @@ impl From<Container> for model::ContainerSpec {
         // Start scripts of Galera have their option for the first start.
         let is_forcing =
             |word: &String| word.contains("-force-new-cluster") || word.replace('_', "-") == "--wsrep-new-cluster";
+        let variable =
+            raw.env.iter().find(|variable| variable.name == "PGDATA").map(|variable| variable.value.as_str());
+        let option = || raw.command.iter().chain(&raw.args).find_map(|word| word.strip_prefix("--datadir="));
+        let sub_path = |mount: &Mount| {
+            Some((mount.path.clone(), super::non_empty(format!("{}{}", mount.sub_path, mount.sub_path_expr))?))
+        };
         Self {
+            data_directory: variable.or_else(option).map(str::to_owned),
+            sub_paths: raw.volume_mounts.iter().filter_map(sub_path).collect(),
             forces_new_cluster: raw.command.iter().chain(&raw.args).any(is_forcing)
                 || raw.env.iter().any(|variable| variable.name.ends_with("_NEW_CLUSTER")),
             name: raw.name.into(),

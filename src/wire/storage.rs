@@ -91,8 +91,13 @@ impl From<Claim> for model::Claim {
         let spec = raw.spec.unwrap_or_default();
         let status = raw.status.unwrap_or_default();
         let requested_bytes = spec.resources.and_then(|resources| storage_bytes(&resources.requests));
+        let metadata = raw.metadata.unwrap_or_default();
+        // The age of a PVC stands for that of its data.
+        let data_since = metadata.annotations.get(model::DATA_SINCE_ANNOTATION).and_then(|time| time.parse().ok());
+        let meta: model::Meta = metadata.into();
         Self {
-            meta: raw.metadata.unwrap_or_default().into(),
+            meta: model::Meta { created: data_since.or(meta.created), ..meta },
+            is_exchanged: data_since.is_some(),
             resize_status: status.resize_status(requested_bytes),
             phase: status.phase,
             class: spec.storage_class_name,

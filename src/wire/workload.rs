@@ -128,10 +128,12 @@ impl From<StatefulSet> for model::Workload {
         let spec = raw.spec.unwrap_or_default();
         let retention = spec.persistent_volume_claim_retention_policy.unwrap_or_default();
         let pods = spec.template.unwrap_or_default();
+        let plain_claims = pods.spec.as_ref().map(PodSpec::claims).unwrap_or_default();
         Self {
             generation: metadata.generation,
             meta: metadata.into_annotated(),
             database: None,
+            plain_claims,
             replicas: count(spec.replicas.unwrap_or(DEFAULT_REPLICAS)),
             first_ordinal: count(spec.ordinals.unwrap_or_default().start),
             selector: spec.selector.map(Into::into).unwrap_or_default(),

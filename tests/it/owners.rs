@@ -73,13 +73,13 @@ fn managers_are_detected_and_reported_with_an_alternative() {
             let _ = writeln!(all, "  primary  {switch}");
         }
     }
-    insta::assert_snapshot!(all, @"
+    insta::assert_snapshot!(all, @r#"
     acid-minimal: Zalando postgres-operator (label application=spilo)
       smaller  refused; change numberOfInstances of postgresql/acid-minimal
-      primary  run `patronictl switchover` in one of its pods
+      primary  `kubectl exec {primary} -n {namespace} -c postgres -- patronictl switchover --candidate {candidate} --force`
     acid-owned: Zalando postgres-operator (owner postgresql acid-owned)
       smaller  refused; change numberOfInstances of postgresql/acid-owned
-      primary  run `patronictl switchover` in one of its pods
+      primary  `kubectl exec {primary} -n {namespace} -c postgres -- patronictl switchover --candidate {candidate} --force`
     by-argo: Argo CD (annotation argocd.argoproj.io/tracking-id)
       smaller  refused; change the source of application shop (--allow revert)
     by-argo-label: Argo CD (label argocd.argoproj.io/instance=shop)
@@ -98,7 +98,7 @@ fn managers_are_detected_and_reported_with_an_alternative() {
       smaller  refused; RabbitMQ cluster operator can only add members: create a new, smaller cluster instead
     hippo-instance1-4kfx: Crunchy PGO (owner PostgresCluster hippo)
       smaller  refused; change replicas of its instance set in postgrescluster/hippo
-      primary  run `patronictl switchover` in container database
+      primary  `kubectl patch postgrescluster hippo -n {namespace} --type merge -p '{"spec":{"patroni":{"switchover":{"enabled":true,"targetInstance":"{instance}"}}}}' && kubectl annotate postgrescluster hippo -n {namespace} --overwrite postgres-operator.crunchydata.com/trigger-switchover="$(date)"`
     ledger: CockroachDB operator (owner CrdbCluster ledger)
       smaller  refused; change spec.nodes of crdbcluster/ledger
     logs-es-data: ECK (owner Elasticsearch logs)
@@ -110,10 +110,10 @@ fn managers_are_detected_and_reported_with_an_alternative() {
       primary  use the switchover of Widget
     moco-stock: MOCO (owner MySQLCluster stock)
       smaller  refused; MOCO can only add members: create a new, smaller cluster instead
-      primary  annotate the primary's pod with moco.cybozu.com/demote=true
+      primary  MOCO chooses the candidate: `kubectl annotate pod {primary} -n {namespace} --overwrite moco.cybozu.com/demote=true`
     orders: MySQL Operator (owner InnoDBCluster orders)
       smaller  refused; change spec.instances of innodbcluster/orders
-      primary  run `cluster.setPrimaryInstance()` in MySQL Shell
+      primary  the operator has no switchover, and follows the group: `kubectl exec {candidate} -n {namespace} -c mysql -- mysql -ulocalroot -e 'SELECT group_replication_set_as_primary(@@server_uuid)'`
     own-chart: Helm (label app.kubernetes.io/managed-by=Helm)
       smaller  planned; Helm scales it up to 3 again with the next upgrade, unless its number of replicas in the values of release own is changed to 2
     pg-postgresql-read: Helm (label app.kubernetes.io/managed-by=Helm)
@@ -125,10 +125,10 @@ fn managers_are_detected_and_reported_with_an_alternative() {
       primary  run `stolonctl failkeeper KEEPER` to promote another keeper
     wallet: mariadb-operator (owner MariaDB wallet)
       smaller  refused; change spec.replicas of mariadb/wallet
-      primary  change spec.replication.primary.podIndex of the MariaDB resource
+      primary  `kubectl patch mariadb wallet -n {namespace} --type merge -p '{"spec":{"replication":{"primary":{"podIndex":{ordinal}}}}}'`; with Galera, write galera for replication
     yb-tserver: Helm (label app.kubernetes.io/managed-by=Helm)
       smaller  planned; Helm scales it up to 3 again with the next upgrade, unless replicas.tserver in the values of release yb is changed to 2
-    ");
+    "#);
 }
 
 #[test]

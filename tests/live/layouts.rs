@@ -1,11 +1,8 @@
 //! Installations that differ from the workloads of the other tests in the ways that those of other people do.
 
-use crate::support::{Database, MARIADB, Namespace, POSTGRES, plain_set, proves, run, workload};
-
-/// The first command in backticks that a refusal suggests.
-fn suggested_command(refusal: &str) -> String {
-    refusal.split('`').nth(1).expect("a command").split_whitespace().collect::<Vec<_>>().join(" ")
-}
+use crate::support::{
+    Database, MARIADB, Namespace, POSTGRES, REDIS, codes, eventually, load_image, plain_set, proves, short, workload,
+};
 
 #[test]
 fn a_primary_that_clients_reach_by_its_name_restarts_in_place_with_a_clean_shutdown() {
@@ -25,14 +22,6 @@ fn a_primary_that_clients_reach_by_its_name_restarts_in_place_with_a_clean_shutd
     let log = namespace.kubectl(&["logs", "db-0", "-c", "postgres"]).ok();
     assert!(log.contains("database system was shut down at"), "{log}");
     proves("the primary restarts in place, and an open session does not get it killed");
-
-    let refused = db.try_run("promote db");
-    assert!(refused.code == 4 && !refused.stderr.contains("--allow"), "{refused:?}");
-    run("sh", &["-c", &suggested_command(&refused.stderr)]).ok();
-    assert_eq!(db.assert_healthy("the suggested Service"), "db-0");
-    db.run("promote db --to db-1");
-    assert_eq!(db.assert_healthy("a switchover"), "db-1");
-    assert_eq!(namespace.field("service/db-rw", "{.spec.ports[0].targetPort}"), "5432");
 }
 
 #[test]
@@ -66,4 +55,106 @@ fn a_former_primary_that_replays_the_binary_log_is_incomplete_and_no_candidate()
     proves("a member that has skipped its own transactions is never in sync, and never promoted");
     db.run("rebuild maria-2");
     db.assert_healthy("its rebuild");
+}
+
+#[test]
+fn sentinels_in_a_deployment_run_the_switchovers_and_forget_former_pods() {
+    let db = Database::start(REDIS, "sentinels-apart");
+    db.namespace.apply(&workload("redis-sentinels-apart"));
+    db.namespace.until("redis", "three sentinels", |report| {
+        report["head"]["cluster"] == "3 sentinels in other pods for main, quorum 2"
+    });
+    db.run("promote redis --to 2");
+    assert_eq!(db.assert_healthy("a switchover"), "redis-2");
+    db.run("restart redis");
+    db.assert_healthy("a restart");
+    let lists = |replicas: u32| {
+        eventually("the replicas in the list of a sentinel", || {
+            let info = db
+                .namespace
+                .kubectl(&["exec", "deployment/sentinel", "--", "redis-cli", "-p", "26380", "INFO", "sentinel"])
+                .ok();
+            info.contains(&format!("slaves={replicas},sentinels=3")).then_some(()).ok_or(info)
+        });
+    };
+    lists(2);
+    db.run("scale-up redis --replicas 4");
+    lists(3);
+    db.run("scale-down redis --replicas 3 --delete-pvcs");
+    lists(2);
+
+    db.run("scale-up redis --replicas 4");
+    lists(3);
+    db.kubectl("scale statefulset redis --replicas 3");
+    db.namespace.until_found("redis", "sentinel-stale");
+    assert_eq!(db.follow_suggestions(&["sentinel-stale"]), 1);
+    let report = db.report();
+    assert!(!codes(&report).contains(&"sentinel-stale"), "{}", short(&report));
+    db.assert_healthy("the suggested reset");
+}
+
+#[test]
+fn sentinels_with_a_new_address_and_id_in_each_pod_keep_their_quorum() {
+    let namespace = Namespace::new("new-identity");
+    let manifest = workload("redis-sentinel")
+        .replace("[ ! -s sentinel.conf ]", "true")
+        .replace("announce-ip $HOSTNAME.node", "announce-ip $(hostname -i)")
+        .replace("--appendonly yes", "--appendonly yes --min-replicas-max-lag 0");
+    namespace.start(&manifest, "node", 3);
+    let lists_three = || {
+        eventually("three sentinels", || {
+            let info = |pod| namespace.exec_in(pod, "sentinel", &["redis-cli", "-p", "26379", "INFO", "sentinel"]).ok();
+            let all = ["node-0", "node-1", "node-2"].map(info);
+            all.iter().all(|info| info.contains("slaves=2,sentinels=3")).then_some(()).ok_or(all.concat())
+        });
+    };
+    lists_three();
+    namespace.changes(&["restart", "node", "--yes"]);
+    lists_three();
+    proves("after a restart, no sentinel lists a former pod");
+
+    for _ in 0..2 {
+        namespace.recreate(&["node-2"]);
+        namespace.until_ready("node", 3);
+    }
+    namespace.until_found("node", "sentinel-stale");
+    namespace.changes(&["promote", "node", "--to", "2", "--yes"]);
+    lists_three();
+    proves("a switchover first resets the sentinels that list former pods");
+}
+
+#[test]
+fn an_only_member_with_a_plain_pvc_is_restarted_migrated_and_resized_without_an_override() {
+    let namespace = Namespace::new("alone");
+    namespace.start(&workload("postgres-alone"), "db", 1);
+    namespace.until("db", "a primary", |report| report["head"]["primaries"]["value"][0] == "db-0");
+    namespace.sql("db-0", "CREATE TABLE kept AS SELECT 7 AS n");
+    let node = || namespace.field("pod/db-0", "{.spec.nodeName}");
+    let first = node();
+    for line in [
+        "restart db",
+        "migrate db-0",
+        "cleanup db",
+        "migrate db --storage-class network",
+        "resize db --size 2Gi",
+        "cleanup db",
+    ] {
+        let done = namespace.changes(&line.split(' ').chain(["--yes"]).collect::<Vec<_>>());
+        let stops = line.starts_with("restart") || line.starts_with("migrate");
+        assert!(!stops || done.combined().contains("the database is DOWN"), "{done:?}");
+        assert!(line != "migrate db-0" || node() != first);
+        assert_eq!(namespace.sql("db-0", "SELECT n FROM kept").trim(), "7", "{line}");
+    }
+    assert_eq!(namespace.field("pvc/db-data", "{.spec.storageClassName} {.status.capacity.storage}"), "network 2Gi");
+}
+
+#[test]
+fn repmgrd_elects_the_candidate_in_a_switchover_and_in_a_restart() {
+    load_image("repmgr:5");
+    let db = Database::install(POSTGRES, "repmgr", |namespace| namespace.start(&workload("postgres-repmgr"), "db", 3));
+    db.run("promote db --to 2");
+    assert_eq!(db.assert_healthy("a switchover"), "db-2");
+    db.sh("db-2", r#"[ "$(psql -U postgres -d repmgr -Atc 'SELECT DISTINCT priority FROM repmgr.nodes')" = 100 ]"#);
+    db.run("restart db");
+    assert_ne!(db.assert_healthy("a restart"), "db-2");
 }

@@ -1,11 +1,11 @@
 //! From a lost primary to three healthy members, with only the commands that the screens print.
 //!
-//! Each engine and each loss meets each kind of storage; Redis and Valkey count as one engine.
+//! The table has every engine on every kind of storage, with four kinds of loss.
 
 use std::time::Duration;
 
 use crate::support::{
-    CommandResult, Database, Engine, MARIADB, MYSQL, Node, POSTGRES, REDIS, VALKEY, codes, finding, proves, run, short,
+    CommandResult, Database, Engine, MARIADB, MYSQL, Node, POSTGRES, REDIS, VALKEY, codes, proves, run, short,
 };
 
 /// Drops what the servers on a node send to other nodes.
@@ -15,6 +15,8 @@ const NO_REPLICATION: &str = "nft 'table ip cut { chain out { type filter hook p
 enum Loss {
     /// The server stops responding, on a healthy node.
     Hang,
+    /// The server is killed, and a damaged file stops it at every start.
+    CrashLoop,
     /// The node is off, and comes back after the failover.
     Outage,
     /// The node is off until the member is rebuilt.
@@ -26,30 +28,49 @@ enum Loss {
 }
 
 macro_rules! roads {
-    ($($name:ident: $engine:ident, $class:literal, $loss:ident;)*) => {$(
+    ($($name:ident: $engine:expr, $class:literal, $loss:ident;)*) => {$(
         #[test]
         fn $name() {
-            road($engine, $class, Loss::$loss);
+            crate::lost_primary::road($engine, $class, crate::lost_primary::Loss::$loss);
         }
     )*};
 }
 
+/// A module for each engine, and in it one for each kind of storage.
+macro_rules! table {
+    ($($module:ident: $engine:ident,)*) => {$(
+        mod $module {
+            table!(@storage local: $engine, "local-path");
+            table!(@storage network: $engine, "network");
+            table!(@storage zonal: $engine, "network-zonal");
+        }
+    )*};
+    (@storage $module:ident: $engine:ident, $class:literal) => {
+        mod $module {
+            roads! {
+                crash_loop: crate::support::$engine, $class, CrashLoop;
+                outage: crate::support::$engine, $class, Outage;
+                node_deleted_before: crate::support::$engine, $class, DeletedBefore;
+                node_deleted_after: crate::support::$engine, $class, DeletedAfter;
+            }
+        }
+    };
+}
+
+table! {
+    postgres: POSTGRES,
+    mysql: MYSQL,
+    mariadb: MARIADB,
+    redis: REDIS,
+    valkey: VALKEY,
+}
+
 roads! {
     postgres_hangs_on_a_network_volume: POSTGRES, "network", Hang;
-    postgres_has_an_outage_on_a_zonal_volume: POSTGRES, "network-zonal", Outage;
-    postgres_dies_on_a_network_volume: POSTGRES, "network", Death;
-    postgres_loses_its_node_object_on_a_local_volume: POSTGRES, "local-path", DeletedBefore;
-    postgres_gets_a_new_node_object_on_a_network_volume: POSTGRES, "network", DeletedAfter;
     mysql_hangs_on_a_zonal_volume: MYSQL, "network-zonal", Hang;
-    mysql_has_an_outage_on_a_local_volume: MYSQL, "local-path", Outage;
-    mysql_loses_its_node_object_on_a_network_volume: MYSQL, "network", DeletedBefore;
-    mariadb_has_an_outage_on_a_network_volume: MARIADB, "network", Outage;
-    mariadb_dies_on_a_local_volume: MARIADB, "local-path", Death;
-    mariadb_gets_a_new_node_object_on_a_zonal_volume: MARIADB, "network-zonal", DeletedAfter;
-    redis_has_an_outage_on_a_network_volume: REDIS, "network", Outage;
-    redis_loses_its_node_object_on_a_zonal_volume: REDIS, "network-zonal", DeletedBefore;
-    redis_gets_a_new_node_object_on_a_local_volume: REDIS, "local-path", DeletedAfter;
     valkey_hangs_on_a_local_volume: VALKEY, "local-path", Hang;
+    postgres_dies_on_a_network_volume: POSTGRES, "network", Death;
+    mariadb_dies_on_a_local_volume: MARIADB, "local-path", Death;
     valkey_dies_on_a_zonal_volume: VALKEY, "network-zonal", Death;
 }
 
@@ -61,7 +82,16 @@ fn road(engine: Engine, class: &str, loss: Loss) {
             let (failover, _) = db.type_command(&db.suggested("--failover"));
             rebuild_if_printed(&db, &failover);
         });
-        return assert_mended(&db, loss);
+        assert_mended(&db, loss);
+        return;
+    }
+
+    if loss == Loss::CrashLoop {
+        db.damage(&first);
+        let (failover, _) = db.type_command(&db.suggested("--failover"));
+        rebuild_if_printed(&db, &failover);
+        assert_mended(&db, loss);
+        return;
     }
 
     let node = db.node_to_fail();
@@ -77,9 +107,10 @@ fn road(engine: Engine, class: &str, loss: Loss) {
     proves(format!("the failover has ended {took:.1?} after its confirmation"));
 
     if matches!(loss, Loss::Death | Loss::DeletedBefore) {
-        rebuild_and_clean_up(&db, &failover.stderr);
+        db.rebuild_as_printed(&failover.stderr);
         drop(dead);
-        return assert_mended(&db, loss);
+        assert_mended(&db, loss);
+        return;
     }
     if loss == Loss::DeletedAfter {
         delete_node();
@@ -97,28 +128,19 @@ fn road(engine: Engine, class: &str, loss: Loss) {
 #[track_caller]
 fn rebuild_if_printed(db: &Database, rejoin: &CommandResult) {
     if db.printed(&rejoin.stderr, "rebuild").is_some() {
-        rebuild_and_clean_up(db, &rejoin.stderr);
+        db.rebuild_as_printed(&rejoin.stderr);
     } else {
         assert_eq!(rejoin.code, 0, "{rejoin:?}");
     }
 }
 
 #[track_caller]
-fn rebuild_and_clean_up(db: &Database, screen: &str) {
-    let (rebuild, _) =
-        db.type_command(&db.printed(screen, "rebuild").unwrap_or_else(|| panic!("no rebuild: {screen}")));
-    assert_eq!(rebuild.code, 0, "{rebuild:?}");
-    let (cleanup, _) = db.type_command(&db.printed(&rebuild.stderr, "cleanup").expect("a cleanup"));
-    assert_eq!(cleanup.code, 0, "{cleanup:?}");
-    proves("rebuild and cleanup, as printed");
-}
-
-#[track_caller]
-fn assert_mended(db: &Database, after: impl std::fmt::Debug) {
-    db.assert_healthy(&format!("{after:?}"));
+fn assert_mended(db: &Database, after: impl std::fmt::Debug) -> String {
+    let primary = db.assert_healthy(&format!("{after:?}"));
     assert_eq!(db.namespace.claims().len(), 3, "no temporary PVC remains");
     let report = db.report();
     assert!(!codes(&report).contains(&"volume-retained"), "{}", short(&report));
+    primary
 }
 
 #[test]
@@ -186,42 +208,42 @@ fn a_write_would_be_lost(engine: Engine) {
 }
 
 #[test]
-fn the_client_is_killed_at_every_step_of_the_road() {
-    let db = Database::start_on(POSTGRES, "network", "killed");
+fn the_client_is_killed_at_every_step_with_postgres() {
+    killed_at_every_step(POSTGRES);
+}
+
+#[test]
+fn the_client_is_killed_at_every_step_with_mysql() {
+    killed_at_every_step(MYSQL);
+}
+
+#[test]
+fn the_client_is_killed_at_every_step_with_mariadb() {
+    killed_at_every_step(MARIADB);
+}
+
+#[test]
+fn the_client_is_killed_at_every_step_with_redis() {
+    killed_at_every_step(REDIS);
+}
+
+fn killed_at_every_step(engine: Engine) {
+    let db = Database::start_on(engine, "network", "killed");
     let node = db.node_to_fail();
     let dead = node.kill();
     node.until_down();
     db.suggested("--failover");
-    kill_at_every_step(&db, "promote db --failover --to 1 --accept-loss any --allow node-off");
-    kill_at_every_step(&db, "rebuild db-0");
-    kill_at_every_step(&db, "cleanup db");
+    db.kill_at_every_step("promote SET --failover --accept-loss any --allow node-off");
+    db.kill_at_every_step("rebuild SET-0");
+    db.kill_at_every_step("cleanup SET");
     drop(dead);
-    assert_mended(&db, "killed at every step of a failover, a rebuild and a cleanup");
+    let primary = assert_mended(&db, "killed at every step of a failover, a rebuild and a cleanup");
 
-    db.with_unresponsive("db-1", || kill_at_every_step(&db, "promote db --failover --to 0 --accept-loss any"));
+    // Without a last transaction that no replica has received, every engine can rejoin.
+    db.stop_client();
+    db.with_unresponsive(&primary, || db.kill_at_every_step("promote SET --failover --accept-loss any"));
+    db.start_client();
     assert_mended(&db, "killed at every step of a failover with a rejoin");
-}
-
-/// Kills a command at its first step, and each `resume` at the step after that of the last kill.
-fn kill_at_every_step(db: &Database, first: &str) {
-    let (mut line, mut last) = (first, 0);
-    loop {
-        db.interrupt(line, "-KILL", |progress| {
-            let step = progress.split('/').next().and_then(|step| step.parse().ok()).unwrap_or(0);
-            (step > last).then(|| last = step).is_some()
-        });
-        let report = db.report();
-        if !codes(&report).contains(&"unfinished-run") {
-            return proves(format!("killed at {last} steps"));
-        }
-        assert!(!short(&report).contains("stopped at step"), "{}", short(&report));
-        // Until the failed primary is stopped, a failover starts again.
-        let is_outdated = finding(&report, "unfinished-run")["next"].as_str().is_some_and(|next| next.contains("undo"));
-        if is_outdated {
-            db.run("undo db");
-        }
-        line = if is_outdated { first } else { "resume db" };
-    }
 }
 
 /// Somebody promotes the last member by hand, and clients write to both primaries.
@@ -242,7 +264,7 @@ fn two_primaries(engine: Engine, promote: &str) {
 
     db.until_written(1);
     db.forget_writes();
-    rebuild_and_clean_up(&db, &kept.stderr);
+    db.rebuild_as_printed(&kept.stderr);
     assert_mended(&db, "one of two primaries is kept");
 }
 
@@ -312,7 +334,7 @@ fn a_member_is_rebuilt_if_its_node_fails_again_during_the_rejoin() {
         step.contains("the helper pod is starting").then(|| dead = Some(node.kill())).is_some()
     });
     node.until_down();
-    rebuild_and_clean_up(&db, &output);
+    db.rebuild_as_printed(&output);
     drop(dead);
     assert_mended(&db, "the node fails during the rejoin");
 }

@@ -11,6 +11,7 @@ mod support;
 mod databases;
 mod draining;
 mod etcd;
+mod exchange;
 mod failover;
 mod failover_faults;
 mod galera;

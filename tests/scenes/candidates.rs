@@ -17,18 +17,16 @@ fn dry_run(scene: &Scene, args: &[&str]) -> crate::running::Output {
 
 #[test]
 #[ignore = "needs kubectl"]
-fn an_init_container_that_could_reset_the_role_must_be_declared_harmless() {
+fn an_init_container_that_could_reset_the_role_leads_to_an_exchange_unless_it_is_declared_harmless() {
     let scene = postgres();
     scene.patch("statefulsets/db", json!({"metadata": {"annotations": null}}));
-    let refused = dry_run(&scene, &[]).expect_exit(4);
-    assert!(refused.contains("init container clone writes to volume data"), "{refused:?}");
-    assert!(!refused.contains("--allow"), "{refused:?}");
-    scene.exec(|_, call| postgres_answer(call, &[0]));
-    dry_run(&scene, &["--failover"]).expect_exit(4);
-    let annotate = "kubectl annotate statefulset db -n shop kubectl-stateful.io/keeps-role=true";
-    assert!(refused.contains(annotate), "{refused:?}");
-    scene.shell(annotate).expect_exit(0);
-    dry_run(&scene, &["--failover"]).expect_exit(0);
+    let plan = dry_run(&scene, &[]).expect_exit(0);
+    assert!(
+        plan.contains("by exchange of volumes") && plan.contains("init container clone writes to volume data"),
+        "{plan:?}"
+    );
+    scene.shell("kubectl annotate statefulset db -n shop kubectl-stateful.io/keeps-role=true").expect_exit(0);
+    assert!(!dry_run(&scene, &[]).expect_exit(0).contains("exchange"));
 }
 
 #[test]

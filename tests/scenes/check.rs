@@ -159,3 +159,19 @@ fn a_diverged_member_is_found_however_its_finding_is_worded() {
     assert!(diverged(&[1, 2, 3, 4])("db-2"), "the finding has a range of names");
     assert!(!diverged(&[10])("db-1"), "its name is the beginning of another one");
 }
+
+#[test]
+fn a_migration_without_a_shell_asks_for_a_helper_image_before_its_plan() {
+    let mut scene = postgres();
+    scene.install_mover();
+    scene.cluster(|cluster| cluster.make_node("node-4"));
+    scene.exec(|_, call| {
+        if call.args().ends_with(&["sh", "-c", ":"]) {
+            return crate::exec::exits(128, r#"exec: "sh": executable file not found in $PATH"#);
+        }
+        postgres_answer(call, &[])
+    });
+    let refused = scene.run(&["migrate", "db-2", "--dry-run"]).expect_exit(4);
+    assert!(refused.contains("--helper-image busybox"), "{refused:?}");
+    scene.run(&["migrate", "db-2", "--helper-image", "busybox", "--dry-run"]).expect_exit(0);
+}

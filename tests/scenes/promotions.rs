@@ -263,11 +263,11 @@ pub(crate) fn redis_state(call: &Call, masters: &[usize]) -> String {
 }
 
 #[test]
-fn no_switchover_while_sentinels_outside_the_database_monitor_it() {
+fn no_switchover_while_sentinels_that_do_not_respond_monitor_it() {
     let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
     scene.exec(|_, call| prints(redis_state(call, &[0]).replace("== sentinels\n0", "== sentinels\n3")));
     let refused = scene.run(&["promote", "redis", "--to", "1", "--dry-run"]).expect_exit(4);
-    assert!(refused.contains("sentinels outside the pods of this database monitor redis-0"), "{refused:?}");
+    assert!(refused.contains("sentinels monitor redis-0, and do not respond to its pod"), "{refused:?}");
 
     scene.exec(|_, call| prints(redis_state(call, &[0]).replace("== sentinels\n0", "== sentinels")));
     let refused = scene.run(&["promote", "redis", "--to", "1", "--dry-run"]).expect_exit(4);
@@ -402,7 +402,7 @@ fn neither_a_script_in_the_arguments_nor_the_running_settings_prove_how_redis_re
         let state = recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod));
         prints(state.replace("10.102.131.9", "10.0.0.2").replace("10.102.129.9", "10.0.0.3"))
     });
-    assert!(scene.run(&["restart", "redis", "--dry-run"]).expect_exit(4).contains("has its own command"));
+    assert!(scene.run(&["restart", "redis", "--dry-run"]).expect_exit(4).contains("--allow data-loss"));
     let in_place = scene.run(&["migrate", "redis-0", "--allow", "downtime", "--dry-run"]);
     assert!(in_place.expect_exit(4).contains("--allow data-loss"));
 }

@@ -266,17 +266,16 @@ fn a_replica_that_does_not_replicate_or_sends_a_backup_is_refused() {
 }
 
 #[test]
-fn a_primary_restarts_without_a_switchover_only_with_an_override() {
+fn a_primary_that_cannot_hand_its_role_over_restarts_with_the_downtime_stated() {
     let scene = postgres_with(|_, server| server["standbys"] = json!([]));
     scene.patch("statefulsets/db", json!({"spec": {"replicas": 1}}));
-    assert!(scene.run(&["restart", "db", "--yes"]).expect_exit(4).contains("--allow downtime"));
-    assert!(scene.run(&["restart", "db", "--allow", "downtime", "--yes"]).expect_exit(0).contains("NO WRITES"));
+    assert!(scene.run(&["restart", "db", "--yes"]).expect_exit(0).contains("the database is DOWN"));
     assert_eq!(replaced(&scene), ["db-0"]);
 
     let scene = postgres();
     scene.patch("statefulsets/db", json!({"metadata": {"annotations": {"kubectl-stateful.io/keeps-role": null}}}));
-    let refused = scene.run(&["restart", "db", "--yes"]).expect_exit(4);
-    assert!(refused.contains("keeps-role=true") && refused.contains("--allow downtime"), "{refused:?}");
+    let plan = scene.run(&["restart", "db", "--dry-run"]).expect_exit(0);
+    assert!(plan.contains("db-0 stays the primary") && plan.contains("NO WRITES"), "{plan:?}");
 }
 
 #[test]

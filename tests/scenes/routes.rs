@@ -16,17 +16,17 @@ pub(crate) fn add_write_service(scene: &Scene, pod: &str) {
     scene.add("services", json!({"metadata": {"name": "db-rw"}, "spec": {"selector": {POD_NAME: pod}}}));
 }
 
-fn without_write_service(scene: Scene) -> Scene {
+pub(crate) fn without_write_service(scene: Scene) -> Scene {
     scene.cluster(|cluster| cluster.remove("services/db-rw"));
     scene
 }
 
-/// Proves that no promotion is planned or offered with an override.
+/// Proves that the promotion is planned as an exchange of volumes, for a reason that it states.
 #[track_caller]
-fn assert_no_promotion(scene: &Scene, flags: &[&str], reason: &str) {
-    let refused = scene.run(&[&["promote", "db", "--yes"], flags].concat()).expect_exit(4);
-    assert!(refused.contains(reason) && !refused.contains("--allow"), "{refused:?}");
-    assert_eq!(scene.changes(), [""; 0]);
+fn assert_exchanges(scene: &Scene, flags: &[&str], reason: &str) {
+    let plan = scene.run(&[&["promote", "db", "--dry-run"], flags].concat()).expect_exit(0);
+    assert!(plan.contains("by exchange of volumes") && plan.contains(reason), "{plan:?}");
+    assert!(!plan.contains("--allow") && !plan.contains("selector of service"), "{plan:?}");
 }
 
 #[track_caller]
@@ -41,17 +41,13 @@ fn assert_restarts_in_place(scene: &Scene, reason: &str) {
 #[test]
 fn clients_that_use_the_name_of_the_primary_keep_it() {
     let scene = without_write_service(postgres());
-    assert_no_promotion(&scene, &[], "no Service leads only to db-0");
+    assert_exchanges(&scene, &[], "no Service leads only to db-0");
     assert_eq!(scene.status("db")["rows"][0]["safe"]["blockers"][0]["next"], json!(null));
     assert_restarts_in_place(&scene, "no Service leads only to db-0");
 
     let scene = without_write_service(postgres());
     scene.exec(|_, call| postgres_answer(call, &[0]));
-    assert_no_promotion(
-        &scene,
-        &["--failover", "--accept-loss", "any"],
-        "kubectl create service clusterip db-rw --tcp=5432",
-    );
+    assert_exchanges(&scene, &["--failover", "--accept-loss", "any"], "no Service leads only to db-0");
 }
 
 #[test]
@@ -61,10 +57,10 @@ fn a_service_of_the_statefulset_of_the_primary_is_a_route_whatever_its_name() {
     scene.patch("statefulsets/db", json!({"spec": {"template": {"metadata": labels}}}));
     scene.patch("pods/db-0", json!({"metadata": labels}));
     scene.patch("services/db", json!({"spec": {"selector": labels["labels"]}}));
-    assert_no_promotion(&scene, &[], "service/db selects db-0 by the labels of statefulset/db");
+    assert_exchanges(&scene, &[], "service/db selects db-0 by the labels of statefulset/db");
     scene.add("services", json!({"metadata": {"name": "orders"}, "spec": {"selector": labels["labels"]}}));
     add_write_service(&scene, "db-0");
-    assert_no_promotion(&scene, &[], &format!("kubectl set selector service orders {POD_NAME}=db-0 -n shop"));
+    assert_exchanges(&scene, &[], "service/orders selects db-0");
 }
 
 #[test]
@@ -74,9 +70,10 @@ fn a_variable_that_sets_the_role_is_neither_declared_away_nor_overridden() {
         let mut containers = scene.object("statefulsets/db")["spec"]["template"]["spec"]["containers"].clone();
         containers[0]["env"] = json!([{"name": variable}]);
         scene.patch("statefulsets/db", json!({"spec": {"template": {"spec": {"containers": containers}}}}));
-        assert_no_promotion(&scene, &[], variable);
-        assert_no_promotion(&scene, &["--failover", "--accept-loss", "any"], variable);
+        assert_exchanges(&scene, &[], variable);
         assert_restarts_in_place(&scene, variable);
+        scene.exec(|_, call| postgres_answer(call, &[0]));
+        assert_exchanges(&scene, &["--failover", "--accept-loss", "any"], variable);
     }
 }
 
@@ -93,11 +90,8 @@ fn a_command_of_the_template_may_set_the_role() {
 fn a_service_of_a_helm_release_keeps_the_selector_of_its_chart() {
     let scene = postgres();
     scene.patch("services/db-rw", json!({"metadata": {"annotations": {"meta.helm.sh/release-name": "db"}}}));
-    assert!(scene.run(&["promote", "db", "--dry-run"]).expect_exit(4).contains("`helm upgrade` fails halfway"));
-    for command in ["promote", "restart"] {
-        let plan = scene.run(&[command, "db", "--allow", "revert", "--dry-run"]).expect_exit(0);
-        assert!(plan.contains("unless the chart selects db-1 for service/db-rw"), "{plan:?}");
-    }
+
+    assert_exchanges(&scene, &[], "service/db-rw belongs to the Helm release db");
     assert_restarts_in_place(&scene, "service/db-rw belongs to the Helm release db");
 }
 
@@ -133,7 +127,7 @@ fn a_governing_service_with_an_address_is_a_route() {
     scene.patch("statefulsets/db", json!({"spec": {"template": {"metadata": labels}}}));
     scene.patch("pods/db-0", json!({"metadata": labels}));
     scene.patch("services/db", json!({"spec": {"selector": labels["labels"], "clusterIP": "10.96.0.9"}}));
-    assert_no_promotion(&scene, &[], &format!("kubectl set selector service db {POD_NAME}=db-0 -n shop"));
+    assert_exchanges(&scene, &[], "service/db selects db-0");
 }
 
 #[test]
@@ -143,4 +137,30 @@ fn downtime_does_not_accept_the_writes_that_other_sentinels_may_discard() {
     let refused = scene.run(&["restart", "redis-1", "--allow", "downtime", "--yes"]).expect_exit(4);
     assert!(refused.contains("make them promote another member first"), "{refused:?}");
     assert_eq!(scene.changes(), [""; 0]);
+}
+
+#[test]
+fn an_exchange_is_refused_if_the_primary_could_not_start_with_the_other_volumes() {
+    let refused = |name: &str, patch, reason: &str| {
+        let scene = without_write_service(postgres());
+        let volume = scene.object("persistentvolumeclaims/data-db-1")["spec"]["volumeName"].clone();
+        scene.patch(&name.replace("VOLUME", volume.as_str().unwrap()), patch);
+        let output = scene.run(&["promote", "db", "--to", "1", "--yes"]).expect_exit(4);
+        assert!(output.contains(reason), "{output:?}");
+        assert_eq!(scene.changes(), [""; 0]);
+    };
+    refused("persistentvolumes/VOLUME", json!({"spec": {"capacity": {"storage": "1Mi"}}}), "stateful resize db --size");
+    refused(
+        "persistentvolumeclaims/data-db-1",
+        json!({"metadata": {"finalizers": ["example.org/backup"]}}),
+        "finalizer",
+    );
+    refused("nodes/node-2", json!({"spec": {"unschedulable": true}}), "db-0 could not start");
+}
+
+#[test]
+fn an_exchange_leaves_the_candidate_fenced_if_the_node_of_the_primary_is_cordoned() {
+    let scene = without_write_service(postgres());
+    scene.patch("nodes/node-1", json!({"spec": {"unschedulable": true}}));
+    assert_exchanges(&scene, &["--to", "1"], "db-1 does not start again in this run");
 }

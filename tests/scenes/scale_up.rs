@@ -255,7 +255,8 @@ fn backup_sidecar_does_not_clone_the_primary() {
         .unwrap()
         .push(json!({"name": "backup", "image": "postgres:17", "command": ["pg_basebackup"]}));
     scene.patch("statefulsets/db", json!({"spec": {"template": {"spec": {"containers": containers}}}}));
-    assert_refused(&scene, &[&DB_UP[..], &["--delete-pvcs"]].concat(), "starts a second primary");
+    let plan = scene.run(&[&DB_UP[..], &["--delete-pvcs", "--dry-run"]].concat()).expect_exit(0);
+    assert!(plan.contains("in a helper pod (pg_basebackup)"), "{plan:?}");
 }
 
 #[test]

@@ -241,7 +241,9 @@ impl ServerState {
             self.cluster.shutdowns.push(call.pod);
             return prints("");
         }
-        let answer = (self.exec)(&mut self.cluster, &call);
+        // Every image of a scene has a shell, unless the scene says otherwise.
+        let is_shell_test = call.args().ends_with(&["sh", "-c", ":"]);
+        let answer = (self.exec)(&mut self.cluster, &call).or_else(|| prints("").filter(|_| is_shell_test));
         if answer.is_none() {
             self.unexpected.push(format!("command {:?} in {} with input {:?}", call.args(), call.pod, call.stdin));
         }

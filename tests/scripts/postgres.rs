@@ -367,7 +367,7 @@ fn rejoin_has_no_password_on_a_command_line() {
         r#"printf %s "user=r password='it\\'s a\\\\b' host=db-1" | od -An -v -tx1 | tr -d ' \n' >{HELPER_INPUT}"#
     ));
     let output = result(&argv, set.pods[1].run(&argv, ""));
-    let expected = r"permission denied: -XAtw -d user=r  host=db-1 replication=true -c IDENTIFY_SYSTEM <it's a\b>";
+    let expected = r"permission denied: -XAtw -d user=r host=db-1 replication=true -c IDENTIFY_SYSTEM <it's a\b>";
     assert_eq!(output, Err(Outcome::Failed(expected.to_owned())));
 }
 

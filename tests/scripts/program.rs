@@ -144,6 +144,8 @@ impl StatefulSet {
     /// Plans a promotion once.
     pub(crate) fn promotion(&self, from: usize, to: usize, old_primary: OldPrimary, path: SwitchoverPath) -> Promotion {
         let request = PromotionRequest {
+            exchange: None,
+            proxy: None,
             workload: &self.workload,
             candidate: self.server(to),
             old_primary,

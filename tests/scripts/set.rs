@@ -145,14 +145,15 @@ impl StatefulSet {
         self.workload.claim_templates.clear();
     }
 
-    /// Restricts commands to `busybox` and the engine's own programs, as in an image of Alpine Linux.
+    /// Restricts commands to `busybox` and the engine's own programs, as in an image of Alpine Linux. Like a hardened one, it has no grep, sed or awk.
     pub(crate) fn use_busybox(&mut self) {
         for pod in &mut self.pods {
             pod.sh(&format!(
-                "mkdir /engine; for program in {}; do ln -s $(command -v $program) /engine; done",
+                "mkdir /engine; ln -s /busybox/bin/* /engine; rm /engine/grep /engine/sed /engine/awk; \
+                 for program in {}; do ln -sf $(command -v $program) /engine; done",
                 self.fixture.programs
             ));
-            pod.set_env("PATH", "/busybox/bin:/engine");
+            pod.set_env("PATH", "/engine");
         }
     }
 

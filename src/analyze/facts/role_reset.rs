@@ -118,8 +118,10 @@ fn with_answers<T>(database: &DatabaseContext<'_>, topology: &Topology, read: im
 
 /// Whether `set`, and not `other`, looks like the StatefulSet that was made for the primary.
 pub(crate) fn is_for_primary(set: &Workload, other: &Workload) -> bool {
+    // The last word of its name counts like a label.
     let has_label = |set: &Workload, is_role: fn(&str, &str) -> bool| {
         set.template.labels.iter().any(|(key, value)| is_role(key, value))
+            || set.meta.name.rsplit('-').next().is_some_and(|word| is_role("role", word))
     };
     let is_smaller = set.replicas == 1 && other.replicas > 1 && !has_label(other, is_primary_label);
     has_label(set, is_primary_label)

@@ -194,6 +194,7 @@ impl<'s, 'a> Causes<'s, 'a> {
             | Code::UnderReplicated
             | Code::SyncStandbyMissing
             | Code::SentinelQuorum
+            | Code::SentinelStale
             | Code::MemberDown => one(self.any(NETWORK)).or_else(|| self.of_down_members()),
             Code::PdbBlocks if finding.suspect.is_some() => self.of_down_members(),
             // No member is safe to restart meanwhile.

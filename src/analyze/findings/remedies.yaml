@@ -213,6 +213,9 @@
 - codes: [sentinel-quorum]
   options:
     - bring the sentinels back; if some no longer exist, run `SENTINEL RESET` on one sentinel at a time
+- codes: [sentinel-stale]
+  options:
+    - run `SENTINEL RESET` on one sentinel at a time, while all members are up
 - codes: [sentinel-disconnected]
   options:
     - compare the sentinel's `auth-pass` and TLS settings with those of the master, then check DNS and NetworkPolicies

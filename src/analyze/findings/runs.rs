@@ -133,8 +133,14 @@ fn fenced_member(
         })
     });
     let others_respond = context.ordinals.iter().all(|other| other.name == *pod || topology.has_role(&other.name));
+    let promoter = crate::engines::recognise(context.workload, None).0.promoter.as_ref();
+    let needs_rebuild = ordinal.claims.iter().filter_map(|pvc| pvc.claim).any(|claim| claim.is_exchanged)
+        && promoter.is_some_and(|promoter| !promoter.rejoins_after_exchange);
     match topology.primaries().next() {
         _ if states.iter().any(|state| state.blocks_changes()) => finding,
+        Some(_) if needs_rebuild => {
+            finding.option("keep its volume, and give it a new one", context.plugin(Request::Rebuild(pod.clone())))
+        }
         Some(_) if down.is_some() || is_node_gone => finding
             .option("give it a new volume on another node", context.plugin(Request::Rebuild(pod.clone())))
             .option("or bring its node back; then it can rejoin", None),

@@ -129,6 +129,7 @@ pub(crate) fn mk_claim(name: &str, volume: &str) -> Claim {
     let mut meta = meta(name);
     meta.labels = labels(&[("app", "db")]);
     Claim {
+        is_exchanged: false,
         resize_status: None,
         meta,
         phase: "Bound".to_owned(),

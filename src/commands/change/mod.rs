@@ -262,7 +262,7 @@ impl Change<'_> {
                 Err(report::orphaned_run_failure(&stop, &run))
             }
             Err(stop) if should_roll_back(&run, &stop) => {
-                self.roll_back(&stop, &run, journals).await.map_err(continues)
+                Box::pin(self.roll_back(&stop, &run, journals)).await.map_err(continues)
             }
             Err(StopReason::Failed { why, .. }) if run.has_nothing_to_revert() => {
                 self.close_failed_restart(&run, &why, journals).await.map_err(continues)

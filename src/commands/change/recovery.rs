@@ -9,7 +9,7 @@ use crate::model::{Objection, Overrides, PodName, Rule, Snapshot};
 use crate::phrase::kubectl;
 use crate::plan::{
     Confirmation, Consent, Effect, Goal, JournalEvent, OUTDATED_DATA_LOSS, OnFailure, OnInterruption, Plan, Progress,
-    Relocation, RequiredReads, Resized, Run, Stage, VolumeChoice, WorkloadRef,
+    RequiredReads, Resized, Run, Stage, VolumeChoice, WorkloadRef,
 };
 use crate::planner;
 use crate::view::{Screen, plan};
@@ -90,7 +90,7 @@ impl Change<'_> {
         if run.has_nothing_to_revert() {
             return self.undo_restart(run, journals).await;
         }
-        let mut undo = Plan { volume, ..self.plan_undo(run) };
+        let mut undo = Plan { volume, ..self.plan_undo(run).await? };
         undo.confirmations.extend(old_volume_confirmation(&undo));
         self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
         let check = async |undo: &Plan, overrides: &Overrides| {
@@ -128,9 +128,16 @@ impl Change<'_> {
         }))
     }
 
-    fn plan_undo(&self, run: &Run) -> Plan {
+    async fn plan_undo(&self, run: &Run) -> Result<Plan, Failure> {
         let now = (self.context.now)();
-        planner::undo(run, run_id(now), now)
+        let undo = planner::undo(run, run_id(now), now);
+        let Some(candidate) = planner::promoting_pod(run) else { return Ok(undo) };
+        let reads = RequiredReads { pods: true, every_node: true, ..RequiredReads::default() };
+        let snapshot = Box::pin(LiveCluster::new(self.cluster, &undo, self.context.now).observe(reads)).await?;
+        let pod = snapshot.pods.iter().find(|pod| pod.meta.uid == candidate.uid && pod.meta.deleting.is_none());
+        let is_up = |name| snapshot.nodes.iter().any(|node| node.name() == name && node.is_ready());
+        let runs = pod.and_then(|pod| pod.node.clone()).is_some_and(is_up);
+        Ok(planner::way_back(run, run_id(now), now).filter(|_| !runs).unwrap_or(undo))
     }
 
     /// The reasons why an undo must not start. They are checked in advance, because an undo that fails at its first step remains
@@ -242,6 +249,12 @@ impl Change<'_> {
 
     /// Refuses to abandon a migration in the middle of its swap: no command could bind the volumes afterwards.
     async fn require_no_terminating_claim(&self, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
+        let is_half_done = run.plan.rebindings().any(|(step, _)| run.progress(step) != Progress::Done);
+        if run.irreversible_reason().is_some() && is_half_done {
+            let (workload, location) = (&journals.workload, journals.location);
+            let failure = Failure::refused("the volumes are half exchanged, and no other command could bind them");
+            return Err(failure.hint(resume_hint(workload, location)).hint(undo_hint(workload, location)));
+        }
         let swap = run.plan.stage(Stage::Swap).or(run.plan.stage(Stage::SwapBack));
         let Some((_, relocation)) = swap.filter(|(step, _)| run.progress(*step) == Progress::Began) else {
             return Ok(());
@@ -265,7 +278,8 @@ impl Change<'_> {
     /// Undoes a run that has just stopped. The confirmation of the plan also covers this undo.
     pub(super) async fn roll_back(&self, stop: &StopReason, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
         // `resume` still continues its sequence after this.
-        let undo = Plan { part_of: run.plan.part_of.clone(), ..self.plan_undo(run) };
+        let undo = self.plan_undo(run).await.map_err(|_| self.stop_failure(stop, run, journals))?;
+        let undo = Plan { part_of: run.plan.part_of.clone(), ..undo };
         // Runs often stop because a member has failed. The unknown role of that member must not prevent restoring the primary.
         let find_writer: FindWriter = if run.has_just_paused_writes((self.context.now)()) {
             planner::writable_replica
@@ -291,8 +305,9 @@ impl Change<'_> {
 
 /// The confirmation of an undo that may leave writes behind on another volume.
 fn old_volume_confirmation(undo: &Plan) -> Option<Confirmation> {
-    let (_, Relocation { member, .. }) =
-        undo.stage(Stage::SwapBack).filter(|(_, copy)| !copy.empty && undo.volume == Some(VolumeChoice::Old))?;
+    let copied = undo.stage(Stage::SwapBack).filter(|(_, copy)| !copy.empty).map(|(_, copy)| &copy.member);
+    let exchanged = undo.rebindings().next().map(|(_, rebinding)| &rebinding.member);
+    let member = copied.or(exchanged).filter(|_| undo.volume == Some(VolumeChoice::Old))?;
     let statement =
         format!("{member} is evicted if it runs, and restarts without the data that it has written to other volumes");
     Some(Confirmation { statement, word: member.to_string() })

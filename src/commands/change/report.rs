@@ -182,7 +182,9 @@ pub(super) fn describe_stop(stop: &StopReason, run: &Run) -> (FailureKind, Strin
 
 /// An upper bound of the write pause: the time from its first journal entry to its last.
 fn write_pause_duration(run: &Run) -> Option<Duration> {
-    let (first, last) = run.plan.outage()?.into_inner();
+    // In a failover, writes have stopped before the run.
+    let is_failover = matches!(run.plan.goal, Goal::Exchange { failover: true, .. });
+    let (first, last) = run.plan.outage().filter(|_| !is_failover)?.into_inner();
     let at = |event: &JournalEvent| run.entries.iter().find(|entry| entry.event == *event).map(|entry| entry.at);
     let (first, last) = (at(&JournalEvent::Began { step: first })?, at(&JournalEvent::Done { step: last })?);
     Duration::try_from(last.duration_since(first)).ok()

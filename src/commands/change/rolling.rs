@@ -211,7 +211,7 @@ impl Rolling<'_> {
         let situation = self.input.situation(snapshot, self.criteria)?;
         let order = if situation.is_ready() { "" } else { "pods that are down are replaced first; then " };
         let notes = [
-            actions.iter().find_map(|action| self.in_place_note(&situation, action)),
+            actions.iter().find_map(|action| Self::downtime_note(&situation, action)),
             (members > 1).then(|| format!("{order}one member is down at a time, and is in sync before the next")),
             (members > 0).then(|| UNCHECKED_CONFIGURATION.to_owned()),
             situation.restart_note().filter(|_| members > 0 && kind != RestartKind::Migration),
@@ -223,10 +223,9 @@ impl Rolling<'_> {
         Ok(notes.into_iter().flatten().chain(self.storage_notes(snapshot)?).collect())
     }
 
-    fn in_place_note(&self, situation: &Situation<'_>, action: &Action) -> Option<String> {
-        let Action::Restart { pod, as_primary: true } = action else { return None };
-        let why = self.restart.keeps_primary(situation, pod)?;
-        Some(format!("{pod} stays the primary, and writes pause until its new pod is ready: {why}"))
+    fn downtime_note(situation: &Situation<'_>, action: &Action) -> Option<String> {
+        let Action::Restart { pod, as_primary } = action else { return None };
+        planner::downtime_note(situation, pod).filter(|_| *as_primary || !situation.is_primary(pod))
     }
 
     fn storage_notes(&self, snapshot: &Snapshot) -> Result<Vec<String>, Failure> {

@@ -9,6 +9,7 @@ use crate::commands::change::{Change, run_id};
 use crate::commands::plan_input::PlanInput;
 use crate::commands::promote;
 use crate::failure::Failure;
+use crate::model::{Obstacle, Probe};
 use crate::model::{PodName, Rule, Snapshot, Workload};
 use crate::plan::{Plan, Relocation, Stage, WorkloadRef};
 use crate::planner::{self, Migrate, Refusal, Situation};
@@ -38,6 +39,7 @@ impl Member<'_> {
             .map_err(|refusal| self.change.refusal_failure(&refusal))?;
         if let Some((_, relocation)) = plan.stage(Stage::Copy) {
             ensure_movers_installed(relocation)?;
+            self.ensure_shell(&situation, relocation).await?;
             self.ensure_data_fits(&situation, &plan.workload, relocation).await?;
         }
         let name = &self.input.name;
@@ -54,6 +56,29 @@ impl Member<'_> {
     pub(in crate::commands) async fn preview(&self, snapshot: &Snapshot) -> Result<Plan, Failure> {
         let request = Migrate { is_demoted_first: true, ..self.request.clone() };
         Member { request: &request, ..*self }.plan(snapshot).await
+    }
+
+    /// The helper pods have the image of the member, unless another one is given.
+    async fn ensure_shell(&self, situation: &Situation<'_>, relocation: &Relocation) -> Result<(), Failure> {
+        if relocation.image.is_some() {
+            return Ok(());
+        }
+        let probe = Probe {
+            id: "shell",
+            container: relocation.container.clone(),
+            argv: ["sh", "-c", ":"].map(str::to_owned).to_vec(),
+        };
+        let answer = self.change.cluster.exec(situation.namespace(), self.pod, &probe, USAGE_TIMEOUT).await;
+        let Some(obstacle @ Obstacle::NoProgram { .. }) = Obstacle::of(&answer, &probe.container) else {
+            return Ok(());
+        };
+        let objection =
+            Rule::Unsupported.permanent(obstacle.to_string()).limit("the helper pods that copy the data need a shell");
+        let objections = vec![objection.hint("name an image that has one: --helper-image busybox")];
+        Err(self.change.refusal_failure(&Refusal {
+            operation: format!("{}, migrate {}", situation.display(), self.pod),
+            objections,
+        }))
     }
 
     async fn ensure_data_fits(

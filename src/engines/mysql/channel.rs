@@ -27,6 +27,8 @@ pub(super) struct Channel {
     pub(super) applier_error: Option<String>,
     /// Applied up to this file and position of the source's binary log.
     pub(super) applied: Option<(String, u64)>,
+    /// Whether the applier has nothing left to apply.
+    pub(super) is_idle: bool,
     /// `Seconds_Behind_Source`: lag behind the received transactions, not behind the source.
     pub(super) behind_seconds: Option<u64>,
     /// The configured delay (`SOURCE_DELAY`), in seconds.
@@ -74,6 +76,8 @@ impl Channel {
                 receiver_error: error("Last_IO_Errno", "Last_IO_Error"),
                 applier_error: error("Last_SQL_Errno", "Last_SQL_Error"),
                 applied: file.zip(number(&["Exec_Source_Log_Pos", "Exec_Master_Log_Pos"])),
+                is_idle: cell(row, &["Replica_SQL_Running_State", "Slave_SQL_Running_State"])
+                    .is_some_and(|state| state.contains("has read all relay log")),
                 behind_seconds: number(&["Seconds_Behind_Source", "Seconds_Behind_Master"]),
                 delay_seconds: number(&["SQL_Delay"]).unwrap_or_default(),
                 received: cell(row, &["Retrieved_Gtid_Set", "Gtid_IO_Pos"]).map(str::to_owned),

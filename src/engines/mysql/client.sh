@@ -14,3 +14,14 @@ if [ -z "$user$password" ] && [ -n "${MYSQL_UNIX_PORT-}" ]; then
   user=localroot
   run_client -e 'SELECT 1' >/dev/null 2>&1 </dev/null || user=
 fi
+# Prints the standard input without the option that `start-read-only-mariadb.sh` has written.
+without_read_only_option() {
+  is_ours=
+  while IFS= read -r line || [ -n "$line" ]; do
+    case $is_ours:$line in
+      *':# kubectl stateful: failed primary'*) is_ours=yes ;;
+      'yes:# kubectl stateful: end') is_ours= ;;
+      :*) printf '%s\n' "$line" ;;
+    esac
+  done
+}

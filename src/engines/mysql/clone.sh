@@ -31,7 +31,7 @@ load() {
     fixed="$fixed --user=mysql"
   fi
 
-  state=
+  state= has_gtids=1
   # shellcheck disable=SC2086 # several words
   case $version in
     *MariaDB*)
@@ -39,16 +39,22 @@ load() {
       position='--gtid --master-data=1 --ignore-table=mysql.gtid_slave_pos'
       versioned=$(ask_primary "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_TYPE = 'SYSTEM VERSIONED'")
       if [ "$versioned" != 0 ]; then
-        "$dump" --help | grep -q dump-history || failed "a dump would lack the history of system-versioned tables: that needs MariaDB 10.11"
+        case $("$dump" --help) in
+          *dump-history*) ;;
+          *) failed "a dump would lack the history of system-versioned tables: that needs MariaDB 10.11" ;;
+        esac
         position="$position --dump-history"
       fi
       state=$(ask_primary 'SELECT @@gtid_binlog_state')
       attempt "$(command -v mariadb-install-db || command -v mysql_install_db)" --no-defaults --datadir="$dir" --tmpdir="$work" $fixed \
         --auth-root-authentication-method=normal --skip-test-db --force ;;
     *)
-      server=mysqld dump=mysqldump position='--set-gtid-purged=ON --source-data=2'
+      server=mysqld dump=mysqldump
+      case $version in 5.* | 8.0.1* | 8.0.2[0-5]*) source=master change='MASTER TO MASTER' ;; *) source=source change='REPLICATION SOURCE TO SOURCE' ;; esac
+      has_gtids=$(ask_primary "SELECT @@gtid_mode = 'ON'")
+      if [ "$has_gtids" = 1 ]; then position="--set-gtid-purged=ON --$source-data=2"; else position="--set-gtid-purged=OFF --$source-data=1"; fi
       attempt mysqld --no-defaults --initialize-insecure --datadir="$dir" --tmpdir="$work" $fixed
-      fixed="$fixed --mysqlx=OFF" ;;
+      fixed="$fixed --loose-mysqlx=OFF" ;;
   esac
   # shellcheck disable=SC2086 # several words
   "$server" --no-defaults --datadir="$dir" --tmpdir="$work" $fixed --socket="$socket" --pid-file="$work/pid" --skip-networking --skip-log-bin \
@@ -60,6 +66,8 @@ load() {
     sleep 0.2
   done
 
+  # The dump sets the position of this source.
+  if [ "$has_gtids" = 0 ]; then at_clone -e "CHANGE ${change}_HOST = 'none'"; fi
   # shellcheck disable=SC2086 # several words
   { at_primary "$dump" --all-databases --single-transaction --routines --events --hex-blob --max-allowed-packet=1G $position ||
     : >"$work/failed"; } | at_clone || failed "the dump cannot be loaded"
@@ -69,6 +77,11 @@ load() {
     position=$(at_clone -e "RESET SLAVE ALL; UPDATE mysql.event SET status = 'SLAVESIDE_DISABLED' WHERE status = 'ENABLED'; SELECT @@gtid_slave_pos")
     state=${state:+$state,}$position ;;
   esac
+  if [ "$has_gtids" = 0 ]; then
+    if [ "$source" = master ]; then replica=SLAVE; else replica=REPLICA; fi
+    status=$(at_clone -e "SHOW $replica STATUS; RESET $replica ALL")
+    printf '%s\n' "$status" | cut -f 6,7 >"$dir/.kubectl-stateful-position"
+  fi
   kill -TERM "$pid"
   wait "$pid" || failed "the server has not stopped cleanly: $(tail -n 3 "$work/log")"
   rm -f "$dir"/clone-relay.*

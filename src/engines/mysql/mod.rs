@@ -56,6 +56,9 @@ pub(super) const MYSQL: Engine = Engine {
     promoter: Some(Promoter {
         measure_data_loss: promotion::measure_data_loss,
         repair: promotion::repair,
+        why_primary_stays: promotion::why_primary_stays,
+        // A position belongs to one binary log, and MariaDB uses the GTIDs of lost transactions again: the `server_id` stays with the pod.
+        rejoins_after_exchange: false,
         disconnect_clients: || Some(operations::DISCONNECT_CLIENTS.with(&[])),
         manager: FailoverManager { is_active: promotion::is_group, ..FailoverManager::NONE },
         ..Promoter::new(promotion::promotion, 3306)

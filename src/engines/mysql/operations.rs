@@ -5,6 +5,8 @@ use crate::engine::operation::{Definition, operations};
 use crate::engine::script::change_argv;
 use crate::plan::HELPER_INPUT;
 
+const CLIENT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"));
+
 /// How long Group Replication waits for running transactions, in seconds.
 const GROUP_TIMEOUT_SECONDS: &str = "30";
 
@@ -16,6 +18,7 @@ const VARIABLE: Parameter = OneOf(&[
     "rpl_semi_sync_slave_enabled",
 ]);
 
+const PERSISTENCE: Parameter = OneOf(&["persist", "running"]);
 const ON_OFF: Parameter = OneOf(&["ON", "OFF"]);
 
 operations! {
@@ -42,6 +45,18 @@ operations! {
     DESCRIBE = "mysql.describe" () => |args| script(include_str!("promotion/describe.sh"), args);
     SET_GROUP_PRIMARY = "mysql.set-group-primary" (Word)
         => |args| script(include_str!("promotion/set-group-primary.sh"), &[args[0], GROUP_TIMEOUT_SECONDS]);
+    STOP_WRITES = "mysql.stop-writes" (PERSISTENCE)
+        => |args| script(concat!(include_str!("promotion/stop-writes.sh"), include_str!("promotion/fence.sh")), args);
+    END_POSITION = "mysql.end-position" () => |args| script(include_str!("promotion/end-position.sh"), args);
+    WAIT_FOR_POSITION = "mysql.wait-for-position" () => |args| script(include_str!("promotion/wait-for-position.sh"), args);
+    PARK = "mysql.park" (OneOf(&["park", "resume"])) => |args| script(include_str!("promotion/park.sh"), args);
+    FOLLOW = "mysql.follow" () => |args| script(include_str!("promotion/follow.sh"), args);
+    HAND_OVER = "mysql.hand-over" () => |args| script(include_str!("promotion/hand-over.sh"), args);
+    KEEP_SOURCE = "mysql.keep-source" (PERSISTENCE) => |args| script(include_str!("promotion/keep-source.sh"), args);
+    TAKE_OVER = "mysql.take-over" () => |_| with_start_position(include_str!("promotion/take-over.sh"));
+    START_POSITION = "mysql.start-position" () => |_| with_start_position("ok \"$first\"");
+    SOURCE_OPTIONS = "mysql.source-options" () => |_| with_start_position(include_str!("promotion/source-options.sh"));
+    CLONE_WRITABLE = "mysql.clone-writable" (Host, Number) => |args| clone("ok", args);
     CLONE = "mysql.clone" (Host, Number) => |args| clone(include_str!("promotion/start-read-only.sh"), args);
     CLONE_MARIADB = "mariadb.clone" (Host, Number) => |args| clone(include_str!("promotion/start-read-only-mariadb.sh"), args);
     LIMIT_DATA_LOSS = "mysql.limit-data-loss" (Text, Text) => |args| limit_data_loss(include_str!("promotion/measure-data-loss.sh"), args);
@@ -49,7 +64,7 @@ operations! {
         => |args| limit_data_loss(include_str!("promotion/measure-data-loss-mariadb.sh"), args);
     START_READ_ONLY = "mysql.start-read-only" () => |_| change_argv(include_str!("promotion/start-read-only.sh"), &[HELPER_INPUT]);
     START_READ_ONLY_MARIADB = "mariadb.start-read-only" ()
-        => |_| change_argv(include_str!("promotion/start-read-only-mariadb.sh"), &[HELPER_INPUT]);
+        => |_| change_argv(&[CLIENT, include_str!("promotion/start-read-only-mariadb.sh")].concat(), &[HELPER_INPUT]);
 }
 
 pub(super) const PIPES: &[(Definition, Definition)] = &[
@@ -57,6 +72,10 @@ pub(super) const PIPES: &[(Definition, Definition)] = &[
     (CREDENTIALS, DEMOTE),
     (CREDENTIALS, SAVE_CREDENTIALS),
     (DESCRIBE, CLONE),
+    (DESCRIBE, CLONE_WRITABLE),
+    (END_POSITION, WAIT_FOR_POSITION),
+    (SOURCE_OPTIONS, DEMOTE),
+    (START_POSITION, FOLLOW),
     (DESCRIBE, CLONE_MARIADB),
     (DESCRIBE, LIMIT_DATA_LOSS),
     (DESCRIBE, LIMIT_DATA_LOSS_MARIADB),
@@ -70,14 +89,16 @@ pub(super) const PIPES: &[(Definition, Definition)] = &[
 pub(super) const CLEANUPS: &[Definition] = &[SET_VARIABLES];
 
 fn script(text: &str, args: &[&str]) -> Vec<String> {
-    let client = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("statements.sh"));
-    change_argv(&[client, text].concat(), args)
+    change_argv(&[CLIENT, include_str!("statements.sh"), text].concat(), args)
+}
+
+fn with_start_position(text: &str) -> Vec<String> {
+    script(&[include_str!("promotion/start-position.sh"), text].concat(), &[])
 }
 
 /// The script of a helper pod that fills an empty volume, and then configures its server to start read-only.
 fn clone(start_read_only: &str, args: &[&str]) -> Vec<String> {
-    let load = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("clone.sh"));
-    change_argv(&[load, start_read_only].concat(), &[&[HELPER_INPUT], args].concat())
+    change_argv(&[CLIENT, include_str!("clone.sh"), start_read_only].concat(), &[&[HELPER_INPUT], args].concat())
 }
 
 /// The script of a helper pod that runs `measure` on the data directory which its input names.

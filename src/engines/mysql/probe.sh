@@ -5,12 +5,15 @@ server_home() {
     cmdline=$(tr '\0' '\n' 2>/dev/null <"$process/cmdline") || continue
     case "${cmdline%%
 *}" in mariadbd | */mariadbd | mysqld | */mysqld) ;; *) continue ;; esac
-    overrides='^--(no-defaults|defaults-file|(skip|disable)[-_]read[-_]only|read[-_]only=(0|off))'
-    if printf '%s\n' "$cmdline" | grep -qiE "$overrides"; then return; fi
+    for word in $(printf %s "$cmdline" | tr 'A-Z_' 'a-z-'); do
+      case $word in --no-defaults* | --defaults-file* | --skip-read-only* | --disable-read-only* | --read-only=0* | --read-only=off*) return ;; esac
+    done
     owner=$(stat -c '--reuid=%u --regid=%g' "$process") || continue
     # shellcheck disable=SC2086 # two words
     { cat "$process/environ" || setpriv $owner --clear-groups cat "$process/environ"; } 2>/dev/null |
-      tr '\0' '\n' | sed -n 's/^HOME=\([A-Za-z0-9_./-]*\)$/\1/p'
+      tr '\0' '\n' | while IFS='=' read -r name value; do
+        case $name:$value in HOME:*[!A-Za-z0-9_./-]*) ;; HOME:*) printf '%s\n' "$value" ;; esac
+      done
     return
   done
 }
@@ -70,7 +73,7 @@ SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl_semi_sync_%_enabled' OR Vari
   OR Variable_name LIKE 'rpl_semi_sync_%_timeout'
   OR Variable_name IN ('version', 'version_comment', 'port', 'server_id', 'server_uuid', 'read_only', 'super_read_only',
   'log_bin', 'log_slave_updates', 'log_replica_updates', 'gtid_mode', 'gtid_executed', 'gtid_purged',
-  'gtid_current_pos', 'gtid_binlog_pos', 'gtid_binlog_state', 'gtid_strict_mode', 'datadir', 'group_replication_group_name',
+  'gtid_current_pos', 'gtid_slave_pos', 'gtid_binlog_pos', 'gtid_binlog_state', 'gtid_strict_mode', 'datadir', 'group_replication_group_name',
   'group_replication_single_primary_mode', 'tx_read_only', 'transaction_read_only',
   'persisted_globals_load', 'wsrep_on', 'wsrep_node_name', 'wsrep_cluster_name');
 SELECT 'options' AS kubectl_stateful;

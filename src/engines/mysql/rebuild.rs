@@ -2,9 +2,10 @@
 
 use super::operations;
 use super::probed_pod::ProbedPods;
-use super::promotion::{check_gtids, steps};
+use super::promotion::steps;
 use super::server::Server;
 use crate::engine::{MemberServer, ProbeAnswers, Rebuild, RebuildRequest, Rejoin};
+use crate::model::Authority;
 
 /// Plans the rebuild of a member. In a group or a Galera cluster, its template must make it join.
 pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
@@ -31,8 +32,8 @@ fn clone(
     let (primary, server) = responding().find(|(member, _)| is_primary(member)).ok_or("no primary responds")?;
     let (host, port) =
         (primary.host.as_deref().ok_or("the primary has no DNS name")?, server.variable("port").unwrap_or("3306"));
-    if !check_gtids(responding()).is_empty() || !server.is_mariadb() && !server.can_persist_read_only() {
-        return Err("it needs replication by GTIDs, and MySQL 8 or MariaDB");
+    if !server.is_on("log_bin") {
+        return Err("the primary has no binary log");
     }
     let directory = server.variable("datadir").unwrap_or_default();
     let mut mounts = request.workload.template.containers.iter().flat_map(|container| &container.mounts);
@@ -51,7 +52,13 @@ fn clone(
             Some(steps::delete_saved_credentials(primary)),
         ),
     };
-    let operation = if server.is_mariadb() { operations::CLONE_MARIADB } else { operations::CLONE };
+    // A template that sets the roles also decides whether a replica is read-only, and its start scripts may write.
+    let is_writable = matches!(answers.topology.authority, Authority::Template(_)) || !server.can_persist_read_only();
+    let operation = match (server.is_mariadb(), is_writable) {
+        (true, _) => operations::CLONE_MARIADB,
+        (false, true) => operations::CLONE_WRITABLE,
+        (false, false) => operations::CLONE,
+    };
     let clone = Rejoin {
         description: format!("load a dump of {} onto the new volume in a helper pod", primary.pod.name),
         operation: operation.with(&[host, port]),

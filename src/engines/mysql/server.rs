@@ -151,7 +151,9 @@ impl Server {
     /// Returns the executed transactions; `None` without GTIDs.
     pub(super) fn executed_gtids(&self) -> Option<Gtids> {
         if self.is_mariadb() {
-            return Gtids::parse_positions(self.variables.get("gtid_current_pos")?);
+            // The current position leaves out what it has written under an earlier `server_id`.
+            let logged = Gtids::parse_positions(self.variable("gtid_binlog_pos").unwrap_or_default())?;
+            return Gtids::parse_positions(self.variables.get("gtid_current_pos")?)?.union(&logged);
         }
         let gtids_enabled = self.variable("gtid_mode")?.starts_with("ON");
         Gtids::parse_set(self.variables.get("gtid_executed")?).filter(|_| gtids_enabled)
@@ -171,7 +173,9 @@ impl Server {
         let own = self.executed_gtids()?;
         // The binary log of a clone is empty until it has replicated a transaction.
         if self.is_mariadb() && Some(&own) != other.executed_gtids().as_ref() {
-            return own.missing_from_binlog(other.variables.get("gtid_binlog_state")?);
+            // What it has replicated before its promotion need not be in its binary log.
+            let replicated = other.variable("gtid_slave_pos").unwrap_or_default();
+            return own.missing_from_binlog(&format!("{},{replicated}", other.variables.get("gtid_binlog_state")?));
         }
         own.difference(&other.executed_gtids()?)
     }
@@ -203,6 +207,11 @@ impl Server {
         }
         let path = |text: &str| text.trim_end_matches('/').to_owned();
         self.home.as_deref().map(path).is_some_and(|home| self.variable("datadir").map(path) == Some(home))
+    }
+
+    /// Whether its binary log has the transactions that it replicates.
+    pub(super) fn logs_updates(&self) -> bool {
+        self.is_on("log_bin") && (self.is_on("log_replica_updates") || self.is_on("log_slave_updates"))
     }
 
     /// Whether `SET PERSIST` has no effect on its next start.

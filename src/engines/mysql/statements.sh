@@ -8,18 +8,23 @@ version=$(read_version) || case $version in
   *) exit_on_error 1 "$version" ;;
 esac
 # The version is on the last line, after warnings.
-case $(printf '%s\n' "$version" | tail -n 1) in
+version=$(printf '%s\n' "$version" | tail -n 1)
+case $version in
+*MariaDB* | 5.* | 8.0.[0-9] | 8.0.[0-9][!0-9]* | 8.0.1[0-9]* | 8.0.2[0-5]*)
+  replica=SLAVE option_prefix=MASTER change_source='CHANGE MASTER TO' public_key=GET_MASTER_PUBLIC_KEY ;;
+*) replica=REPLICA option_prefix=SOURCE change_source='CHANGE REPLICATION SOURCE TO' public_key=GET_SOURCE_PUBLIC_KEY ;;
+esac
+start_replica="START $replica" stop_replica="STOP $replica" reset_replica="RESET $replica ALL" port=${option_prefix}_PORT
+case $version in *MariaDB* | 5.* | 8.[01].*) binlog_status='SHOW MASTER STATUS' ;; *) binlog_status='SHOW BINARY LOG STATUS' ;; esac
+# A persisted variable survives a restart.
+case $version in *MariaDB* | 5.*) set_global='SET GLOBAL' ;; *) set_global='SET PERSIST' ;; esac
+case $version in
 *MariaDB*)
-  family=mariadb set_global='SET GLOBAL' start_replica='START SLAVE' stop_replica='STOP SLAVE' reset_replica='RESET SLAVE ALL'
-  change_source='CHANGE MASTER TO MASTER_HOST' option_prefix=MASTER port='MASTER_PORT' gtid='MASTER_USE_GTID = slave_pos'
-  set_read_only='SET GLOBAL read_only = ON' set_writable='SET GLOBAL read_only = OFF'
+  family=mariadb gtid='MASTER_USE_GTID = slave_pos' set_read_only='SET GLOBAL read_only = ON' set_writable='SET GLOBAL read_only = OFF'
   select_executed='SELECT @@GLOBAL.gtid_current_pos' wait_for_gtids='SELECT MASTER_GTID_WAIT' ;;
 *)
-  # A persisted variable survives a restart.
-  family=mysql set_global='SET PERSIST' start_replica='START REPLICA' stop_replica='STOP REPLICA' reset_replica='RESET REPLICA ALL'
-  change_source='CHANGE REPLICATION SOURCE TO SOURCE_HOST' option_prefix=SOURCE port='SOURCE_PORT' gtid='SOURCE_AUTO_POSITION = 1'
-  set_read_only='SET PERSIST super_read_only = ON'
-  set_writable='SET PERSIST super_read_only = OFF; SET PERSIST read_only = OFF'
+  family=mysql gtid="${option_prefix}_AUTO_POSITION = 1" set_read_only="$set_global super_read_only = ON"
+  set_writable="$set_global super_read_only = OFF; $set_global read_only = OFF"
   select_executed='SELECT @@GLOBAL.gtid_executed' wait_for_gtids='SELECT WAIT_FOR_EXECUTED_GTID_SET' ;;
 esac
 # Runs the statements $1. If the connection is lost (errors 2000 to 2999), it is unknown what they changed; other errors are those of
@@ -37,7 +42,9 @@ disconnect() {
     AND (COMMAND NOT IN ('Connect', 'Daemon') OR USER = 'unauthenticated user') AND COMMAND <> 'Killed'
     AND COMMAND NOT LIKE 'Binlog Dump%' AND USER NOT IN ('system user', 'event_scheduler', 'mysql.session');")
   printf '%s\n' "$clients" | run_client --force 2>/dev/null || true # some may have disconnected already
-  printf '%s\n' "$clients" | grep -c KILL || true
+  # shellcheck disable=SC2086 # two words for each
+  set -- $clients
+  echo $(($# / 2))
 }
 # Ends all sessions that exist now, and verifies that. A session keeps the default for transactions that it got when it connected.
 end_earlier_sessions() {
@@ -78,10 +85,34 @@ set_variables() {
 remove_read_only_option() {
   if [ "$family" = mysql ]; then return; fi
   options=$(sql 'SELECT @@datadir;')/.my.cnf
-  if [ -e "$options" ]; then sed -i '/^# kubectl stateful: failed primary/,/^# kubectl stateful: end/d' "$options"; fi
+  if [ ! -e "$options" ]; then return; fi
+  others=$(without_read_only_option <"$options")
+  printf '%s' "${others:+$others
+}" >"$options"
 }
 # Returns the file where `save-credentials.sh` saves the replication credentials.
 credentials_file() {
   datadir=$(sql 'SELECT @@datadir;')
   printf '%s/.kubectl-stateful-source' "$datadir"
+}
+# Lets the next start decide by the configuration of its pod whether it is read-only.
+forget_read_only() {
+  remove_read_only_option
+  if [ "$set_global" = 'SET PERSIST' ]; then sql 'RESET PERSIST IF EXISTS super_read_only; RESET PERSIST IF EXISTS read_only;'; fi
+}
+# Prints the value of a column of the replication status. Its name has $1 before Source or Master, and $2 after it.
+replica_status() {
+  run_client --vertical -e "SHOW $replica STATUS" | while read -r name value; do
+    case $name in "$1Master$2:" | "$1Source$2:") printf '%s\n' "$value" ;; esac
+  done
+}
+# Makes MariaDB continue after the last transaction of each domain. gtid_current_pos would leave out those of an earlier server_id.
+continue_after_last_gtid() {
+  gtids=$(sql "SELECT REPLACE(CONCAT_WS(' ', @@GLOBAL.gtid_slave_pos, @@GLOBAL.gtid_binlog_pos), ',', ' ');")
+  last= domain=
+  # shellcheck disable=SC2086 # several words
+  for one in $(printf '%s\n' $gtids | sort -t - -k 1,1n -k 3,3nr); do
+    if [ "${one%%-*}" != "$domain" ]; then last=${last:+$last,}$one domain=${one%%-*}; fi
+  done
+  sql "SET GLOBAL gtid_slave_pos = '$last';"
 }

@@ -6,7 +6,7 @@ use super::topology::{ProbedPods, read_pods};
 use crate::engine::{
     Addition, AdditionRequest, MemberServer, OldVolume, ProbeAnswers, Rebuild, RebuildRequest, Rejoin,
 };
-use crate::model::{Objection, PodName, Role, Rule, Topology, Uid};
+use crate::model::{Known, Objection, PodName, Role, Rule, Topology, Uid};
 use crate::plan::{AppliedWhen, Check, ObjectRef, RolesHave, SetHas, Step, Undo, When};
 
 /// Plans the addition of a standby.
@@ -71,14 +71,13 @@ fn clone(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Result<Reb
     });
     let (example, server) = standbys
         .max_by_key(|(member, server)| (server.wal_receiver.is_some(), member.name() == *name))
-        // A standby keeps that setting when it is promoted.
-        .or_else(|| {
-            Some((
-                primary,
-                probed_pods.answer_of(&primary.pod.name).ok().filter(|server| server.primary_host.is_some())?,
-            ))
-        })
-        .ok_or("no standby reports its primary_conninfo")?;
+        // A standby keeps its primary_conninfo when it is promoted. Without one, the variables of the primary give the login.
+        .or_else(|| Some((primary, probed_pods.answer_of(&primary.pod.name).ok()?)))
+        .ok_or("the primary does not respond")?;
+    let note = server
+        .primary_host
+        .is_none()
+        .then(|| format!("{name} is cloned as the user in POSTGRES_REPLICATION_USER, or else as the superuser"));
     let directory = server.settings.data_directory.as_deref().unwrap_or_default();
     let [template] = &request.workload.claim_templates[..] else { return Err("a member has several PVCs") };
     let mut mounts = request.workload.template.containers.iter().flat_map(|container| &container.mounts);
@@ -110,7 +109,7 @@ fn clone(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Result<Reb
         after: Vec::new(),
     };
     let before = drop_slot(&slot).filter(|_| is_lost).into_iter().chain(created).collect();
-    Ok(Rebuild { before, clone: Some(clone), after: Vec::from_iter(drop_slot(&temporary)), ..Rebuild::default() })
+    Ok(Rebuild { before, clone: Some(clone), note, after: Vec::from_iter(drop_slot(&temporary)), ..Rebuild::default() })
 }
 
 fn slot_name(pod: &PodName) -> String {
@@ -126,7 +125,10 @@ fn primary_with_address<'a>(
     let name = &topology.primaries().next()?.pod;
     let primary = servers.iter().find(|server| server.name() == *name)?;
     let server = probed_pods.answer_of(name.as_str()).ok()?;
-    Some((primary, (primary.host.clone()?, server.settings.port.clone()?)))
+    // Without a governing Service, it has only the name that its standbys use.
+    let mut streaming = topology.members.iter().filter(|one| one.receiving == Some(Known::Value(true)));
+    let host = primary.host.clone().or_else(|| streaming.find_map(|one| one.source.clone()))?;
+    Some((primary, (host, server.settings.port.clone()?)))
 }
 
 /// Commands and variables with which a pod template clones the primary.

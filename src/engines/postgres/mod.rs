@@ -43,6 +43,7 @@ pub(super) const ENGINE: Engine = Engine {
     promoter: Some(Promoter {
         measure_data_loss,
         repair: promotion::repair,
+        manager: promotion::repmgr::MANAGER,
         saved_as_primary,
         disconnect_clients: || Some(operations::DISCONNECT_CLIENTS.with(&[])),
         ..Promoter::new(promotion::promotion, 5432)

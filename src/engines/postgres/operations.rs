@@ -35,7 +35,9 @@ operations! {
         => |args| script(include_str!("promotion/restore-sync-standbys.sh"), args);
     SHOW_CONNINFO = "postgres.show-conninfo" () => |args| script(include_str!("promotion/show-conninfo.sh"), args);
     CONFIGURE_STANDBY = "postgres.configure-standby" (Host, Number, Word, Optional(&Word), OneOf(&["fast", "safe"]))
-        => |args| script(include_str!("promotion/configure-standby.sh"), args);
+        => |args| script(concat!(include_str!("promotion/next-start.sh"), include_str!("promotion/configure-standby.sh")), args);
+    TAKE_PLACE = "postgres.take-place" (OneOf(&["copy", "keep"]), Optional(&Word))
+        => |args| script(concat!(include_str!("promotion/next-start.sh"), include_str!("promotion/take-place.sh")), args);
     RESTORE_PRIMARY = "postgres.restore-primary" () => |args| script(include_str!("promotion/restore-primary.sh"), args);
     STOP = "postgres.stop" () [Text] => |args| script(include_str!("promotion/stop.sh"), &[&["now"], args].concat());
     STOP_ON_REQUEST = "postgres.stop-on-request" () => |_| script(include_str!("promotion/stop.sh"), &["on-request"]);
@@ -43,11 +45,8 @@ operations! {
     DISCONNECT_CLIENTS = "postgres.disconnect-clients" ()
         => |args| script(concat!(include_str!("../disconnect.sh"), include_str!("promotion/disconnect-clients.sh")), args);
     PROMOTE = "postgres.promote" () => |_| promote_after("");
-    PROMOTE_AT_WAL_END = "postgres.promote-at-wal-end" () => |_| promote_after(
-        &include_str!("promotion/wait-for-wal-end.sql")
-            .replace("{seconds}", &WAL_END_TIMEOUT_SECONDS.to_string())
-            .replace("{record}", &CHECKPOINT_BYTES.to_string())
-    );
+    PROMOTE_AT_WAL_END = "postgres.promote-at-wal-end" () => |_| promote_at_wal_end("greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())");
+    PROMOTE_AFTER_SHUTDOWN = "postgres.promote-after-shutdown" () => |_| promote_at_wal_end("NULL::pg_lsn");
     CANCEL_PROMOTION = "postgres.cancel-promotion" () => |args| script(include_str!("promotion/cancel-promotion.sh"), args);
     CHANGE_PRIMARY = "postgres.change-primary" (Host, Number, Optional(&Word))
         => |args| script(include_str!("promotion/change-primary.sh"), args);
@@ -55,6 +54,9 @@ operations! {
     CLEAN_UP_STANDBY = "postgres.clean-up-standby" () [Word]
         => |args| script(include_str!("promotion/clean-up-standby.sh"), args);
     VERIFY_WRITE = "postgres.verify-write" (Host, Number) => |args| script(include_str!("promotion/verify-write.sh"), args);
+    CHECK_REPMGRD = "postgres.check-repmgrd" () => |args| script(include_str!("promotion/check-repmgrd.sh"), args);
+    PREFER_NODE = "postgres.prefer-node" () [Word] => |args| script(include_str!("promotion/prefer-node.sh"), args);
+    CHECK_BACKEND = "postgres.check-backend" (Host, Number, Word) => |args| script(include_str!("promotion/check-backend.sh"), args);
     CONNINFO = "postgres.conninfo" (Host, Number, Word) => |args| script(include_str!("promotion/conninfo.sh"), args);
     REJOIN = "postgres.rejoin" (Path, Host, Number, Optional(&Word)) [Text, Number]
         => |args| helper_script(concat!(include_str!("promotion/wal.sh"), include_str!("promotion/rejoin.sh")), args);
@@ -64,8 +66,13 @@ operations! {
     CLONE = "postgres.clone" (Path, Host, Number, Optional(&Word)) => |args| helper_script(include_str!("clone.sh"), args);
 }
 
-pub(super) const PIPES: &[(Definition, Definition)] =
-    &[(CONNINFO, CLONE), (CONNINFO, REJOIN), (SHOW_CONNINFO, CONFIGURE_STANDBY), (WAL_END, LIMIT_DATA_LOSS)];
+pub(super) const PIPES: &[(Definition, Definition)] = &[
+    (CONNINFO, CLONE),
+    (CONNINFO, REJOIN),
+    (SHOW_CONNINFO, CONFIGURE_STANDBY),
+    (SHOW_CONNINFO, TAKE_PLACE),
+    (WAL_END, LIMIT_DATA_LOSS),
+];
 
 pub(super) const CLEANUPS: &[Definition] = &[DROP_SLOTS, RESTORE_SYNC_STANDBYS];
 
@@ -88,6 +95,16 @@ fn sql(statements: &str) -> Vec<String> {
 /// A table of slot names.
 fn required(names: &[&str]) -> String {
     format!("(VALUES ('{}')) AS required (name)", names.join("'), ('"))
+}
+
+/// Promotes a standby once its last record is a shutdown checkpoint after the position `earliest`.
+fn promote_at_wal_end(earliest: &str) -> Vec<String> {
+    let wait = include_str!("promotion/wait-for-wal-end.sql").replace("{earliest}", earliest);
+    promote_after(
+        &wait
+            .replace("{seconds}", &WAL_END_TIMEOUT_SECONDS.to_string())
+            .replace("{record}", &CHECKPOINT_BYTES.to_string()),
+    )
 }
 
 /// Promotes a standby after the statements `wait`.

@@ -68,6 +68,8 @@ SELECT jsonb_build_object(
         'max_locks_per_transaction', 'max_prepared_transactions', 'max_replication_slots', 'max_wal_senders',
         'max_worker_processes', 'port', 'primary_slot_name', 'recovery_min_apply_delay', 'server_version_num',
         'synchronous_commit', 'synchronous_standby_names', 'wal_level')),
+    'volume_settings', (SELECT jsonb_agg(name) FROM pg_settings WHERE name ~ '^(primary_|synchronous_standby|max_connections)'
+        AND starts_with(sourcefile, (SELECT setting FROM pg_settings WHERE name = 'data_directory'))),
     'checkpoint', (SELECT jsonb_build_object('lsn', checkpoint_lsn, 'redo', redo_lsn) FROM pg_control_checkpoint()),
     'oldest_transaction_ms', (SELECT (extract(epoch FROM clock_timestamp() - min(xact_start)) * 1000)::bigint
         FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()),

@@ -80,6 +80,8 @@ pub(in crate::engines) struct Server {
     sessions: Option<BTreeMap<String, u32>>,
     /// Selected settings.
     pub(super) settings: Settings,
+    /// Some of the settings that come from a file in the data directory, and therefore move with its volume.
+    volume_settings: Option<Vec<String>>,
     /// Prepared transactions.
     pub(super) prepared: Option<Prepared>,
     pub(super) archiver: Option<Archiver>,
@@ -208,6 +210,10 @@ pub(super) struct Archiver {
 }
 
 impl Server {
+    pub(super) fn has_on_volume(&self, setting: &str) -> bool {
+        self.volume_settings.iter().flatten().any(|name| name == setting)
+    }
+
     /// Whether it sends a base backup now.
     pub(super) fn is_backed_up(&self) -> bool {
         self.standbys.iter().any(|row| row.state.as_deref() == Some("backup"))

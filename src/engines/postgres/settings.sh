@@ -32,10 +32,10 @@ chown_to_server() { chown "$(stat -c %u:%g "$dir/PG_VERSION")" "$1"; }
 save_setting() {
   if [ -e "$dir/kubectl-stateful.$1" ]; then return; fi
   # Most are not in the file, and then need no session.
-  if [ "$(grep -ci "$1" "$dir/postgresql.auto.conf")" != 0 ]; then
+  case $(tr '[:upper:]' '[:lower:]' <"$dir/postgresql.auto.conf" || echo "$1") in *"$1"*)
     sql -c "SELECT '=' || setting FROM pg_file_settings WHERE name = '$1' AND sourcefile LIKE '%/postgresql.auto.conf'
-      ORDER BY seqno DESC LIMIT 1"
-  fi >"$dir/kubectl-stateful.$1.new"
+      ORDER BY seqno DESC LIMIT 1" ;;
+  esac >"$dir/kubectl-stateful.$1.new"
   chown_to_server "$dir/kubectl-stateful.$1.new"
   mv "$dir/kubectl-stateful.$1.new" "$dir/kubectl-stateful.$1"
 }

@@ -20,26 +20,42 @@ find_config() {
   file=${file%%[![:print:]]*}
   [ -n "$file" ]
 }
-# Runs a script of sed on $file. The copy keeps owner and mode.
+# Keeps the lines of $file that the function $1 accepts, and appends the line $2, if any. The copy keeps owner and mode.
 edit_config() {
-  { cp -p "$file" "$file.new" && sed -E "$1" "$file" >"$file.new" && sync "$file.new" && mv "$file.new" "$file"; } || failed "cannot write $file"
+  is_appended=
+  {
+    cp -p "$file" "$file.new" && {
+      while read -r line || [ -n "$line" ]; do
+        if "$1" "$line"; then printf '%s\n' "$line" || failed; fi
+      done
+      if [ -n "${2-}" ]; then printf '%s\n' "$2"; fi
+    } <"$file" >"$file.new" && sync "$file.new" && mv "$file.new" "$file"
+  } || failed "cannot write $file"
 }
 # CONFIG REWRITE appends the passwords from the arguments, and those in the file would win over new ones. This line marks what it appends.
 config_end='# kubectl-stateful: CONFIG REWRITE follows'
-mark_config() { edit_config "/^$config_end/d; \$a $config_end"; }
-remove_appended_credentials() { edit_config "/^$config_end/,\$ {/^($config_end|(requirepass|(master|primary)(auth|user)|user) )/d;}"; }
+is_no_mark() { [ "$1" != "$config_end" ]; }
+is_no_appended_credential() {
+  case $is_appended:$1 in
+    *:"$config_end") is_appended=yes && return 1 ;;
+    'yes:requirepass '* | 'yes:masterauth '* | 'yes:masteruser '* | 'yes:primaryauth '* | 'yes:primaryuser '* | 'yes:user '*) return 1 ;;
+  esac
+}
+mark_config() { edit_config is_no_mark "$config_end"; }
+remove_appended_credentials() { edit_config is_no_appended_credential; }
 # Saves the configuration of a server, including its role, for the next start. A server without a configuration file cannot save it.
 # The arguments are those for another host.
 send_rewrite() {
   reply=$(cli "$@" CONFIG REWRITE)
   case $reply in
-    OK | *'without a config file'*) ;;
+    OK | *'without a config file'* | *'Read-only file system'*) ;;
     *) failed "CONFIG REWRITE: $reply" ;;
   esac
 }
 # The same for this server, without its credentials.
 rewrite_config() {
-  find_config || return 0
+  # A ConfigMap cannot be written, and starts every pod alike.
+  { find_config && [ -w "${file%/*}" ] && [ -w "$file" ]; } || return 0
   mark_config
   send_rewrite
   remove_appended_credentials

@@ -31,15 +31,15 @@ if [ -z "$password" ] && [ "$1" != sentinel ]; then password=$(env_or_file AUTH)
 unset REDISCLI_AUTH VALKEYCLI_AUTH
 if [ -n "$password" ]; then export REDISCLI_AUTH="$password" VALKEYCLI_AUTH="$password"; fi
 # Do not leave clients behind if the server hangs.
-with_timeout=
+with_timeout= host=
 if command -v timeout >/dev/null 2>&1; then with_timeout='timeout 20'; fi
 if [ "$encrypted" = yes ]; then
   authority=$(env_or_file REDIS_TLS_CA_FILE VALKEY_TLS_CA_FILE REDIS_SENTINEL_TLS_CA_FILE)
   certificate=$(env_or_file REDIS_TLS_CERT_FILE VALKEY_TLS_CERT_FILE REDIS_SENTINEL_TLS_CERT_FILE)
   key=$(env_or_file REDIS_TLS_KEY_FILE VALKEY_TLS_KEY_FILE REDIS_SENTINEL_TLS_KEY_FILE)
-  cli() { $with_timeout "$client" --tls --cacert "$authority" --cert "$certificate" --key "$key" -p "$port" "$@"; }
+  cli() { $with_timeout "$client" ${host:+-h "$host"} --tls --cacert "$authority" --cert "$certificate" --key "$key" -p "$port" "$@"; }
 else
-  cli() { $with_timeout "$client" -p "$port" "$@"; }
+  cli() { $with_timeout "$client" ${host:+-h "$host"} -p "$port" "$@"; }
 fi
 # Prints the last value of the directive $1 in the server's configuration. The server overwrites its command line with the path.
 configured() {

@@ -7,6 +7,7 @@ use super::server::Server;
 use super::topology::{ProbedPod, ProbedPods};
 use crate::engine::answer::one_line;
 use crate::engine::voting_group::is_majority;
+use crate::model::Request;
 use crate::model::{Call, Code, Command, Finding, Known, Severity, Workload};
 use crate::phrase::{command, count, few};
 
@@ -98,8 +99,9 @@ fn persistence_failed(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding
 /// Sentinels that cannot run a failover, report another master, or cannot reach it.
 fn sentinel_findings(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
-    let monitored =
-        probed_pods.iter().filter_map(|probed| Some((probed, probed.details.sentinel.as_ref()?.as_ref().ok()?)));
+    let monitored = super::former_pods::distinct_views(probed_pods)
+        .into_iter()
+        .filter_map(|probed| Some((probed, probed.sentinel_views()?.as_ref().ok()?)));
     let masters: Vec<&ProbedPod<'_>> = probed_pods.iter().filter(|probed| probed.is_master()).collect();
     let mut blocked: Option<String> = None;
     for (probed, one) in monitored.flat_map(|(probed, all)| all.iter().map(move |one| (probed, one))) {
@@ -131,6 +133,19 @@ fn sentinel_findings(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<F
         let why = "if the master fails, writes stop until a replica is promoted manually";
         workload_finding(Severity::Warning, Code::SentinelQuorum, workload, predicate, why).evidence(blocked)
     }));
+    let is_stale = !super::former_pods::forget(probed_pods, super::former_pods::Former::Listed).is_empty();
+    if let (true, [master]) = (is_stale, masters.as_slice()) {
+        let (predicate, why) = (
+            "has sentinels that still list former pods",
+            "they count them in every vote, and wait for them in a failover",
+        );
+        let repair = Request::Promote { database: workload.name(), to: Some(master.pod.name()) };
+        found.push(
+            workload_finding(Severity::Warning, Code::SentinelStale, workload, predicate, why)
+                .next(Command::plugin(&workload.meta.namespace, repair)),
+        );
+    }
+    found.dedup();
     found
 }
 
@@ -179,8 +194,7 @@ fn failed_master_without_persistence(workload: &Workload, probed_pods: &ProbedPo
         server.persists == Known::Value(false) && server.upstream.as_ref().is_some_and(|upstream| !upstream.is_up)
     };
     let servers: Vec<&Server> = probed_pods.servers().collect();
-    let is_unmanaged =
-        workload.database.is_none() && probed_pods.iter().all(|probed| probed.details.sentinel.is_none());
+    let is_unmanaged = workload.database.is_none() && !super::topology::has_sentinels(probed_pods);
     let keys = servers.iter().filter_map(|server| server.keys.value()).max().filter(|keys| **keys > 0)?;
     (is_unmanaged && servers.len() < workload.replicas as usize && servers.iter().all(|server| is_at_risk(server)))
         .then(|| {

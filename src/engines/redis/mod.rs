@@ -7,6 +7,7 @@
 mod cluster;
 mod cluster_removal;
 mod findings;
+mod former_pods;
 mod info;
 mod nodes;
 mod objections;
@@ -39,6 +40,7 @@ pub(super) const ENGINE: Engine = Engine {
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[
         judge::<removal::RemovalCheck>,
+        judge::<former_pods::Listing>,
         judge::<WithId<cluster_removal::NodeState>>,
         judge::<promotion::PromotionCheck>,
     ],
@@ -50,6 +52,7 @@ pub(super) const ENGINE: Engine = Engine {
         shard_primary_of: promotion::shard_primary_of,
         manager: promotion::MANAGER,
         unsaved_role: promotion::unsaved_role,
+        why_primary_stays: promotion::why_master_stays,
         saved_as_primary: promotion::saved_as_master,
         ..Promoter::new(promotion::promotion, 6379)
     }),
@@ -57,6 +60,10 @@ pub(super) const ENGINE: Engine = Engine {
     operations: Operations { pipes: operations::PIPES, cleanups: operations::CLEANUPS, ..operations::OPERATIONS },
     copies: Copies { follow_empty: FollowEmpty::Primary, ..Copies::USUAL },
     fixed_settings: FixedSettings { memory: "maxmemory", cpu: "io-threads" },
-    addition: AdditionMethod { risk: Some("may start a second primary"), ..AdditionMethod::BY_TEMPLATE },
+    addition: AdditionMethod {
+        risk: Some("may start a second primary"),
+        is_verified: true,
+        ..AdditionMethod::BY_TEMPLATE
+    },
     ..Engine::UNKNOWN
 };

@@ -1,6 +1,6 @@
 //! The commands that change a server or a sentinel, or whose output another command reads.
 
-use crate::engine::operation::Parameter::{Host, Number, Optional, Path, Text, Word};
+use crate::engine::operation::Parameter::{Host, Number, OneOf, Optional, Path, Text, Word};
 use crate::engine::operation::{Definition, operations};
 use crate::engine::script::change_argv;
 use crate::plan::HELPER_INPUT;
@@ -30,10 +30,19 @@ operations! {
     CLUSTER_FAILOVER = "redis.cluster-failover" () => |args| server(include_str!("promotion/cluster-failover.sh"), args);
     CLUSTER_FAILOVER_FORCE = "redis.cluster-failover-force" ()
         => |_| server(include_str!("promotion/cluster-failover.sh"), &["FORCE"]);
+    PREPARE_FILES = "redis.prepare-files" (OneOf(&["yes", "no"])) => |args| server(include_str!("promotion/prepare-files.sh"), args);
+    SAVE_SNAPSHOT = "redis.save-snapshot" () => |args| server(include_str!("promotion/save-snapshot.sh"), args);
+    SET_MASTER = "redis.set-master" (Host, Number) => |args| server(concat!(include_str!("promotion/set-master.sh"), "ok"), args);
+    UNSET_MASTER = "redis.unset-master" () => |args| server(concat!(include_str!("promotion/set-master.sh"), "ok"), args);
+    STAY_MASTER = "redis.stay-master" ()
+        => |args| server(concat!(include_str!("promotion/set-master.sh"), include_str!("promotion/stay-master.sh"), "ok"), args);
     SET_PRIORITY = "redis.set-priority" (Number) => |args| server(include_str!("promotion/set-priority.sh"), args);
     FENCE = "redis.fence" (Number) [Number] => |args| server(include_str!("promotion/fence.sh"), args);
     UNFENCE = "redis.unfence" (Number) => |args| server(include_str!("promotion/unfence.sh"), args);
     DEMOTE_AND_UNFENCE = "redis.demote-and-unfence" (Number, Host, Number) => |args| server(include_str!("promotion/unfence.sh"), args);
+    RESET_OUTSIDE_SENTINELS = "redis.reset-outside-sentinels" (Text) => |args| outside(include_str!("reset-outside-sentinels.sh"), args);
+    OUTSIDE_SENTINEL_FAILOVER = "redis.outside-sentinel-failover" (Text)
+        => |args| outside(concat!("use_sentinel \"${sentinels%%[[:space:]]*}\"\n", include_str!("promotion/sentinel-failover.sh")), args);
     SENTINEL_FAILOVER = "redis.sentinel-failover" (Text) => |args| sentinel(include_str!("promotion/sentinel-failover.sh"), args);
 }
 
@@ -43,6 +52,11 @@ pub(super) const CLEANUPS: &[Definition] = &[SET_PRIORITY, UNFENCE];
 
 fn server(text: &str, args: &[&str]) -> Vec<String> {
     script(text, "server", args)
+}
+
+/// A script in the container of a server, for the sentinels in other pods.
+fn outside(text: &str, args: &[&str]) -> Vec<String> {
+    server(&[include_str!("sentinels.sh"), include_str!("each-sentinel.sh"), text].concat(), args)
 }
 
 fn sentinel(text: &str, args: &[&str]) -> Vec<String> {

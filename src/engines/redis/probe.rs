@@ -11,16 +11,25 @@ pub(super) const ID: &str = "redis";
 pub(super) const SENTINEL_ID: &str = "redis-sentinel";
 
 /// Queries the server.
-const SERVER_SCRIPT: &str =
-    concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("probe.sh"));
+const SERVER_SCRIPT: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("client.sh"),
+    include_str!("sentinels.sh"),
+    include_str!("probe.sh")
+);
 
 /// Queries the sentinel.
-const SENTINEL_SCRIPT: &str =
-    concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("probe-sentinel.sh"));
+const SENTINEL_SCRIPT: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("client.sh"),
+    include_str!("sentinels.sh"),
+    include_str!("probe-sentinel.sh")
+);
 
 /// Builds the probes of a pod: one for its server, and one for its sentinel if it has one.
 pub(super) fn probes(pod: &Pod, container: &ContainerName) -> Vec<Probe> {
-    let server = Probe { id: ID, container: container.clone(), argv: probe_argv(SERVER_SCRIPT, &["server"]) };
+    let arguments = if recognise::sentinel(pod).is_some() { &["server"][..] } else { &["server", "with-sentinels"] };
+    let server = Probe { id: ID, container: container.clone(), argv: probe_argv(SERVER_SCRIPT, arguments) };
     let sentinel = recognise::sentinel(pod).map(|container| Probe {
         id: SENTINEL_ID,
         container,

@@ -2,8 +2,14 @@
 answer=$(printf '%s\n' 'ECHO "== server"' 'INFO server' 'ECHO "== replication"' 'INFO replication' \
   'ECHO "== persistence"' 'INFO persistence' 'ECHO "== save"' 'CONFIG GET save' 'ECHO "== appendonly"' \
   'CONFIG GET appendonly' 'ECHO "== min-replicas"' 'CONFIG GET min-replicas-to-write' 'ECHO "== keys"' DBSIZE \
-  'ECHO "== memory"' 'INFO memory' 'ECHO "== announced"' 'CONFIG GET replica-announce-ip' 'ECHO "== cluster"' 'CLUSTER INFO' 'ECHO "== nodes"' 'CLUSTER NODES' | cli) || exit
+  'ECHO "== memory"' 'INFO memory' 'ECHO "== announced"' 'CONFIG GET replica-announce-ip' \
+  'ECHO "== dir"' 'CONFIG GET dir' 'ECHO "== dbfilename"' 'CONFIG GET dbfilename' 'ECHO "== cluster"' 'CLUSTER INFO' 'ECHO "== nodes"' 'CLUSTER NODES' | cli) || exit
 print_reply "$answer"
+# Since 7.0 the statistics tell CONFIG SET from CONFIG GET.
+case $(cli INFO commandstats) in
+  *'cmdstat_config|set:'*) printf '== reconfigured\nyes\n' ;;
+  *'cmdstat_config|get:'*) printf '== reconfigured\nno\n' ;;
+esac
 # Counts clients without sentinels, replicas and this probe.
 clients=$(printf '%s\n' 'CLIENT SETNAME kubectl-stateful' 'CLIENT LIST' | cli) || exit
 # Hardened images have a shell, but no grep.
@@ -35,4 +41,9 @@ case $answer in *role:slave*)
     printf '== replicaof\n%s\n' "$lines"
   fi ;;
 esac
+if [ "${2-}" = with-sentinels ]; then
+  for address in $(outside_sentinels "$clients"); do
+    (use_sentinel "$address" && print_sentinel "@$address") || printf '== masters@%s\nit does not respond\n' "$address"
+  done
+fi
 echo '== end'

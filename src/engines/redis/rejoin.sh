@@ -2,7 +2,7 @@
 # master, if it becomes a replica. Safe to repeat.
 node_id=$(cli -h "$2" CLUSTER MYID) || again "$2 does not respond"
 if [ "$node_id" != "$3" ]; then failed "the node at $2 is $node_id, not $3"; fi
-local_address=$(cli CLUSTER NODES | grep myself | cut -d ' ' -f 2)
+local_address=$(cli CLUSTER NODES | while read -r _ address flags _; do case $flags in *myself*) echo "$address" ;; esac; done)
 local_address=${local_address%%@*}
 expect_ok -h "$2" CLUSTER MEET "${local_address%:*}" "${local_address##*:}"
 if [ -z "${4-}" ]; then ok; fi

@@ -2,22 +2,19 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::cluster_removal;
+use super::former_pods::{Former, forget};
 use super::objections::min_replicas_violation;
 use super::sentinel::{Address, MonitoredMaster};
 use super::topology::{ProbedPod, ProbedPods, is_cluster, read_pods};
-use super::{cluster_removal, recognise};
 use crate::engine::condition::Condition;
 use crate::engine::removal::check_no_followers;
 use crate::engine::shortage::SAFE_SIZE;
 use crate::engine::voting_group::is_majority;
-use crate::engine::{MemberServer, ProbeAnswers, Removal, RemovalRequest};
-use crate::engines::redis::operations;
+use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Known, Member, Objection, PodName, Role, Rule, Topology, Verdict, is_at};
 use crate::phrase::count;
-use crate::plan::{Check, Step, Timeout, Undo};
-
-/// A sentinel finds replicas through the master every 10 s, and other sentinels through their hello messages every 2 s.
-const RESET_TIMEOUT: Timeout = Timeout::seconds(180);
+use crate::plan::Check;
 
 /// Returns the objections against removing a member, and the steps for it.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -29,7 +26,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     // More members than this one may be removed in the same run.
     let (remaining, removed_pods): (Vec<_>, Vec<_>) =
         probed_pods.iter().partition(|probed| request.remains(probed.pod));
-    let (mut objections, mut after) = (Vec::from_iter(check_no_cascade(answers, &request.name)), Vec::new());
+    let mut objections = Vec::from_iter(check_no_cascade(answers, &request.name));
     objections.extend(check_min_replicas(&probed_pods, &removed_pods));
     for probed in &remaining {
         match &probed.details.sentinel {
@@ -42,19 +39,22 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
             Some(Ok(all)) => {
                 for monitored in all {
                     objections.extend(check_sentinel_quorum(monitored, probed, &removed_pods));
-                    after.extend(removed.and_then(|removed| reset_sentinel(monitored, probed, removed, &remaining)));
                 }
             }
         }
     }
     // Several sentinels usually cause the same objection.
     objections.dedup_by(|one, other| one.measured == other.measured);
+    // The highest ordinal goes first.
+    let order = |name: &str| (name.len(), name.to_owned());
+    let names = removed_pods.iter().map(|probed| probed.name());
+    let gone: Vec<_> = names.filter(|name| order(name) >= order(request.name.as_str())).collect();
     let rejoin_check = answers.topology.member(&request.name).and_then(rejoin_check);
     Removal {
         objections,
         removed_when: removed.and_then(disconnected_check).into_iter().collect(),
         rejoined_when: rejoin_check.into_iter().collect(),
-        after,
+        after: forget(&probed_pods, Former::Removed(&gone)),
         ..Removal::default()
     }
 }
@@ -125,85 +125,18 @@ fn check_sentinel_quorum(
     found
 }
 
-/// Builds the steps after a rebuild: the sentinel of that member has a new ID, and the others would count the old one in every vote.
-pub(super) fn forget_old_sentinel(probed_pods: &ProbedPods<'_>, rebuilt: &PodName) -> Vec<Step> {
-    let responding: Vec<_> = probed_pods
-        .except(rebuilt.as_str())
-        .filter_map(|probed| Some((probed, probed.details.sentinel.as_ref()?.as_ref().ok()?)))
-        .collect();
-    let forget = |probed: &ProbedPod<'_>, monitored: &MonitoredMaster| {
-        let (pod, name) = (probed.name(), monitored.name.clone());
-        let current = RemovalCheck::Current { name, others: responding.len().to_string() }
-            .of(pod, format!("the sentinel of {pod} lists only running sentinels"));
-        let mut step = reset_step(monitored, probed, &format!("the old sentinel of {rebuilt}"), current)?;
-        step.requires.push(replicating_check(rebuilt));
-        Some(step)
-    };
-    responding.iter().flat_map(|(probed, all)| all.iter().filter_map(|monitored| forget(probed, monitored))).collect()
-}
-
-/// Builds the step that makes one sentinel forget the member. Sentinels are reset one after another, each only after the
-/// previous one has found all others again: otherwise none could agree on a failover meanwhile.
-fn reset_sentinel(
-    monitored: &MonitoredMaster,
-    probed: &ProbedPod<'_>,
-    removed: &ProbedPod<'_>,
-    remaining: &[&ProbedPod<'_>],
-) -> Option<Step> {
-    let (pod, name, gone) = (probed.name(), &monitored.name, removed.name());
-    let others = remaining.iter().filter(|other| other.name() != pod && other.details.sentinel.is_some()).count();
-    let ip = removed.pod.ip.clone().unwrap_or_default();
-    let forgotten =
-        RemovalCheck::Forgotten { name: name.clone(), gone: gone.to_owned(), ip, others: others.to_string() };
-    let description = format!("the sentinel of {pod} no longer lists {gone}, and has found the other members again");
-    reset_step(monitored, probed, gone, forgotten.of(pod, description))
-}
-
-fn reset_step(monitored: &MonitoredMaster, probed: &ProbedPod<'_>, gone: &str, forgotten: Check) -> Option<Step> {
-    let sentinel = MemberServer::in_container(probed.pod, recognise::sentinel(probed.pod)?);
-    let (pod, name) = (probed.name(), &monitored.name);
-    let description = format!("make the sentinel of {pod} forget {gone} (SENTINEL RESET {name})");
-    let effect = sentinel.command(description, operations::RESET_SENTINEL.with(&[name]));
-    let undo = Undo::NotNeeded { why: "sentinels find a returning replica by themselves".to_owned() };
-    Some(Step {
-        // A sentinel finds the replicas only through the master: after a reset, it could not replace one that is down.
-        requires: vec![
-            RemovalCheck::MasterUp { name: name.clone() }.of(pod, format!("the sentinel of {pod} reaches the master")),
-        ],
-        ensures: vec![forgotten],
-        ..Step::idempotent(effect, undo, RESET_TIMEOUT)
-    })
-}
-
 /// Builds the check that no server lists the member as its replica.
 fn disconnected_check(removed: &ProbedPod<'_>) -> Option<Check> {
     let (name, ip) = (removed.name(), removed.pod.ip.clone()?);
     Some(RemovalCheck::Disconnected { ip }.of(name, format!("no server lists {name} as its replica")))
 }
 
-/// The checks of a removal. Those with the `name` of a master are about the pod's sentinel.
+/// The checks of a removal.
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "code", rename_all = "kebab-case")]
 pub(super) enum RemovalCheck {
     Replicating,
-    Disconnected {
-        ip: String,
-    },
-    MasterUp {
-        name: String,
-    },
-    /// It lists replicas, and at least this number of `others`, none of which is down.
-    Current {
-        name: String,
-        others: String,
-    },
-    /// It no longer lists the pod `gone` with its `ip`, and lists a number of `others`.
-    Forgotten {
-        name: String,
-        gone: String,
-        ip: String,
-        others: String,
-    },
+    Disconnected { ip: String },
 }
 
 impl Condition for RemovalCheck {
@@ -212,18 +145,6 @@ impl Condition for RemovalCheck {
         match self {
             Self::Replicating => judge_replicating(pod, answers.topology),
             Self::Disconnected { ip } => is_disconnected(pod, ip, all),
-            Self::MasterUp { name } => judge_sentinel(pod, name, all, |_, monitored| reaches_master(monitored, all)),
-            Self::Current { name, others } => judge_sentinel(pod, name, all, |_, monitored| {
-                let has_all = others.parse().is_ok_and(|others: usize| monitored.others.len() >= others);
-                if has_all && monitored.others.iter().all(|other| other.is_up) && !monitored.replicas.is_empty() {
-                    Verdict::Holds
-                } else {
-                    Verdict::not_yet(format!("the sentinel of {pod} has not found the other members yet"))
-                }
-            }),
-            Self::Forgotten { name, gone, ip, others } => judge_sentinel(pod, name, all, |probed, monitored| {
-                is_forgotten(probed, monitored, gone, ip, others.parse().unwrap_or(usize::MAX), all)
-            }),
         }
     }
 }
@@ -252,60 +173,5 @@ fn is_disconnected(name: &str, ip: &str, probed_pods: &ProbedPods<'_>) -> Verdic
                 }
             }
         })
-    })
-}
-
-/// Judges the state that the sentinel of a check reports.
-fn judge_sentinel(
-    pod: &str,
-    name: &str,
-    probed_pods: &ProbedPods<'_>,
-    judge: impl Fn(&ProbedPod<'_>, &MonitoredMaster) -> Verdict,
-) -> Verdict {
-    let Some(probed) = probed_pods.named(pod) else {
-        return Verdict::unknown(format!("pod {pod} not found"));
-    };
-    let monitored = match &probed.details.sentinel {
-        Some(Ok(all)) => all.iter().find(|monitored| monitored.name == name),
-        Some(Err(why)) => return Verdict::unknown(format!("the sentinel of {pod} does not respond ({why})")),
-        None => return Verdict::unknown(format!("{pod} has no sentinel")),
-    };
-    monitored.map_or_else(
-        || Verdict::broken(format!("the sentinel of {pod} does not monitor {name}")),
-        |monitored| judge(probed, monitored),
-    )
-}
-
-fn reaches_master(monitored: &MonitoredMaster, probed_pods: &ProbedPods<'_>) -> Verdict {
-    let is_silent = |probed: &ProbedPod<'_>| probed.is_host(&monitored.master.host) && !probed.is_master();
-    if monitored.master.is_up && !monitored.failover_in_progress && !probed_pods.iter().any(is_silent) {
-        Verdict::Holds
-    } else {
-        Verdict::not_yet(format!("the master of {} is down, or is being replaced", monitored.name))
-    }
-}
-
-fn is_forgotten(
-    probed: &ProbedPod<'_>,
-    monitored: &MonitoredMaster,
-    gone: &str,
-    ip: &str,
-    required: usize,
-    probed_pods: &ProbedPods<'_>,
-) -> Verdict {
-    let pod = probed.name();
-    if monitored.lists_pod(&probed.pod.meta.namespace, gone, ip) {
-        return Verdict::not_yet(format!("the sentinel of {pod} still lists {gone}"));
-    }
-    if monitored.others.len() < required {
-        return Verdict::not_yet(format!(
-            "the sentinel of {pod} has found {} of {required} other sentinels",
-            monitored.others.len()
-        ));
-    }
-    let replicas = probed_pods.iter().filter(|one| one.server().is_some_and(|server| server.upstream.is_some()));
-    let lost = replicas.filter(|one| !monitored.replicas.iter().any(|address| one.is_host(&address.host)));
-    lost.fold(Verdict::Holds, |sum, one| {
-        sum.and(Verdict::not_yet(format!("the sentinel of {pod} has not found {} yet", one.name())))
     })
 }

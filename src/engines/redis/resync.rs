@@ -1,12 +1,13 @@
 //! Whether a member can start with an empty or outdated volume without a loss of data.
 
+use super::former_pods::{Former, forget};
 use super::operations;
 use super::promotion::{HELPER_POD_TIMEOUT, demote, is_on_pvc};
-use super::removal::{check_no_cascade, forget_old_sentinel, replicating_check};
+use super::removal::{check_no_cascade, replicating_check};
 use super::topology::{ProbedPod, is_cluster, read_pods};
 use crate::engine::removal::no_resync;
 use crate::engine::{ProbeAnswers, Rebuild, RebuildRequest, Rejoin};
-use crate::model::{Member, Objection, PodName};
+use crate::model::{Known, Member, Objection, PodName};
 use crate::plan::{Check, Step, Undo};
 
 /// Plans the rebuild of a replica. Many templates start their first ordinal as a master, and the others as its replicas.
@@ -15,7 +16,7 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
         Err(objection) => Rebuild::refused(objection),
         // The sentinels attach it, and clients ask them for the master.
         Ok(check) if answers.topology.has_failover_manager() => {
-            let after = forget_old_sentinel(&read_pods(answers.pods, answers.outputs), request.name);
+            let after = forget(&read_pods(answers.pods, answers.outputs), Former::Rebuilt(request.name.as_str()));
             Rebuild { resynced_when: Some(check), after, ..Rebuild::default() }
         }
         Ok(check) => {
@@ -38,7 +39,10 @@ fn attach(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Option<Re
     let host = master.host.as_deref()?;
     let Some(file) = server.file.as_deref().filter(|file| is_on_pvc(request.workload, &master.container, file)) else {
         let undo = Undo::NotNeeded { why: "replicas always replicate from the current master".to_owned() };
-        return Some(Rebuild { after: vec![Step { undo, ..demote(name, master, host, port) }], ..Rebuild::default() });
+        return Some(Rebuild {
+            after: vec![Step { undo, ..demote((request.workload, name), master, host, port) }],
+            ..Rebuild::default()
+        });
     };
     let clone = Rejoin {
         description: format!("configure the new volume for a replica of {}, in a helper pod", master.pod.name),
@@ -78,6 +82,13 @@ pub(super) fn restart_risk(answers: &ProbeAnswers<'_>, name: &PodName) -> Option
     let probed_pods = read_pods(answers.pods, answers.outputs);
     // Its settings may be only in memory, or its ConfigMap may have changed.
     let own = probed_pods.named(name.as_str()).filter(|probed| probed.is_master());
+    // A clean shutdown saves everything.
+    if own
+        .and_then(ProbedPod::server)
+        .is_some_and(|server| server.is_as_started && server.persists == Known::Value(true))
+    {
+        return None;
+    }
     if own.and_then(ProbedPod::server).is_some_and(|server| server.followers.is_empty()) {
         return Some(format!(
             "{name} has no replica, and starts empty if its configuration has another appendonly or dir than it runs with"

@@ -4,9 +4,14 @@ wait_for_input "$1"
 config=$(base64 -d <"$1")
 mkdir -p "${2%/*}"
 # The address that the master announces is its own.
-announce='^[[:space:]]*(replica|slave)-announce-ip[[:space:]]'
-printf '%s\n' "$config" | sed -E -e '/^[[:space:]]*(replicaof|slaveof)[[:space:]]/d' \
-  -e "/$announce/{/${3%%.*}/!d;s/${3%%.*}/$5/;}" >"$2.new"
+printf '%s\n' "$config" | while read -r line; do
+  case $line in
+    replicaof[[:space:]]* | slaveof[[:space:]]*) ;;
+    replica-announce-ip*"${3%%.*}"* | slave-announce-ip*"${3%%.*}"*) printf '%s\n' "${line%%"${3%%.*}"*}$5${line#*"${3%%.*}"}" ;;
+    replica-announce-ip* | slave-announce-ip*) ;;
+    *) printf '%s\n' "$line" ;;
+  esac
+done >"$2.new"
 printf 'replicaof %s %s\n' "$3" "$4" >>"$2.new"
 mv "$2.new" "$2"
 sync

@@ -1,10 +1,12 @@
 //! The state that a sentinel reports.
 
+use std::collections::BTreeMap;
+
 use super::info::parts;
 use super::probe;
 use super::topology::{ProbedPod, ProbedPods};
 use crate::engine::answer::{self, one_line};
-use crate::model::{Known, Namespace, Part, PartCopy, Pod, ProbeOutput, is_at};
+use crate::model::{Known, Part, PartCopy, Pod, ProbeOutput};
 
 /// A master that a sentinel monitors. Usually there is only one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,33 +44,63 @@ pub(super) struct Address {
 /// Parses the answer of a pod's sentinel; `None` if it has none.
 pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Option<Result<Vec<MonitoredMaster>, String>> {
     let was_probed = outputs.iter().any(|output| output.pod.0 == pod.meta.name && output.id == probe::SENTINEL_ID);
-    was_probed.then(|| {
-        let parts = parts(answer::stdout_of(outputs, pod, probe::SENTINEL_ID)?)?;
-        let masters = parts.get("masters").ok_or("unexpected output: no masters")?;
-        let part = |section: &str, name: &str| parts.get(format!("{section} {name}").as_str()).copied();
-        let monitored = records(masters).into_iter().map(|record| {
-            let name = record.text("name")?;
-            Some(MonitoredMaster {
-                name: name.to_owned(),
-                master: record.address()?,
-                has_reached_master: record.text("runid") != Some(""),
-                quorum: record.text("quorum")?.parse().ok()?,
-                failover_in_progress: record.text("flags")?.split(',').any(|flag| flag.starts_with("failover")),
-                replicas: addresses(part("replicas", name)?)?,
-                others: addresses(part("sentinels", name)?)?,
-                failover_blocked: match part("ckquorum", name) {
-                    Some(reply) if reply.starts_with("OK ") => Known::Value(None),
-                    Some(reply) if reply.starts_with("NOQUORUM ") => Known::Value(Some(one_line(reply))),
-                    Some(reply) => Known::Unknown(one_line(reply)),
-                    None => Known::unknown("not reported"),
-                },
-            })
-        });
-        monitored.collect::<Option<Vec<_>>>().ok_or_else(|| format!("unexpected output: {}", one_line(masters)))
-    })
+    was_probed.then(|| monitored(&parts(answer::stdout_of(outputs, pod, probe::SENTINEL_ID)?)?, ""))
+}
+
+/// Parses what each sentinel outside the database says about the master of a pod's server; `None` if that has found none.
+pub(super) fn read_outside(outputs: &[&ProbeOutput], pod: &Pod) -> Option<Result<Vec<MonitoredMaster>, String>> {
+    let parts = parts(answer::stdout_of(outputs, pod, probe::ID).ok()?).ok()?;
+    let view = |at: &str| {
+        let mut all = monitored(&parts, at).map_err(|why| format!("{}: {why}", one_line(&at[1..])))?;
+        // It may monitor other databases as well.
+        let is_only = all.len() == 1;
+        all.retain(|one| is_only || one.replicas.iter().chain([&one.master]).any(|address| pod.is_host(&address.host)));
+        Ok(all)
+    };
+    let views: Vec<_> = parts
+        .keys()
+        .filter_map(|name| name.strip_prefix("masters").filter(|at| at.starts_with('@')))
+        .map(view)
+        .collect();
+    (!views.is_empty()).then(|| views.into_iter().collect::<Result<Vec<_>, String>>().map(|all| all.concat()))
+}
+
+/// `at` is empty for the sentinel of the pod itself, and else `@HOST:PORT`.
+fn monitored(parts: &BTreeMap<&str, &str>, at: &str) -> Result<Vec<MonitoredMaster>, String> {
+    let masters = parts.get(format!("masters{at}").as_str()).ok_or("unexpected output: no masters")?;
+    if !at.is_empty() && records(masters).is_empty() {
+        return Err(one_line(masters));
+    }
+    let part = |section: &str, name: &str| parts.get(format!("{section}{at} {name}").as_str()).copied();
+    let monitored = records(masters).into_iter().map(|record| {
+        let name = record.text("name")?;
+        Some(MonitoredMaster {
+            name: name.to_owned(),
+            master: record.address()?,
+            has_reached_master: record.text("runid") != Some(""),
+            quorum: record.text("quorum")?.parse().ok()?,
+            failover_in_progress: record.text("flags")?.split(',').any(|flag| flag.starts_with("failover")),
+            replicas: addresses(part("replicas", name)?)?,
+            others: addresses(part("sentinels", name)?)?,
+            failover_blocked: match part("ckquorum", name) {
+                Some(reply) if reply.starts_with("OK ") => Known::Value(None),
+                Some(reply) if reply.starts_with("NOQUORUM ") => Known::Value(Some(one_line(reply))),
+                Some(reply) => Known::Unknown(one_line(reply)),
+                None => Known::unknown("not reported"),
+            },
+        })
+    });
+    monitored.collect::<Option<Vec<_>>>().ok_or_else(|| format!("unexpected output: {}", one_line(masters)))
 }
 
 impl MonitoredMaster {
+    /// The replicas and sentinels that it considers down, and that belong to no pod: a new pod has another address.
+    pub(super) fn stale_entries(&self, probed_pods: &ProbedPods<'_>) -> usize {
+        let is_stale =
+            |address: &&Address| !address.is_up && !probed_pods.iter().any(|probed| probed.is_host(&address.host));
+        self.replicas.iter().chain(&self.others).filter(is_stale).count()
+    }
+
     /// Whether one of the other sentinels runs in this pod.
     pub(super) fn lists_sentinel(&self, probed: &ProbedPod<'_>) -> bool {
         self.others.iter().any(|address| probed.is_host(&address.host))
@@ -84,11 +116,6 @@ impl MonitoredMaster {
             PartCopy::new(None, address.is_up && works)
         };
         Part::voters("sentinel", self.others.iter().map(vote).chain([PartCopy::new(Some(own.pod.name()), true)]))
-    }
-
-    /// Whether the sentinel still lists a pod, as a replica or as another sentinel.
-    pub(super) fn lists_pod(&self, namespace: &Namespace, name: &str, ip: &str) -> bool {
-        self.replicas.iter().chain(&self.others).any(|address| is_at(namespace, name, Some(ip), &address.host))
     }
 }
 

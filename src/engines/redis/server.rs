@@ -57,6 +57,10 @@ pub(super) struct Server {
     pub(super) replicaof_lines: Known<u32>,
     /// The number of sentinels that are connected to it.
     pub(super) sentinels: Known<u32>,
+    /// The path of its snapshot. The append-only file is beside it.
+    pub(super) snapshot: Known<String>,
+    /// Whether it is known to run with the settings of its start: nobody has sent `CONFIG SET`.
+    pub(super) is_as_started: bool,
     /// Number of keys.
     pub(super) keys: Known<u64>,
     /// The cluster state that it reports.
@@ -171,10 +175,25 @@ impl Server {
             sentinels: number(parts, "sentinels"),
             replicaof_lines: number(parts, "replicaof"),
             keys: number(parts, "keys"),
+            is_as_started: parts.get("reconfigured") == Some(&"no"),
+            snapshot: match ["dir", "dbfilename"].map(|name| setting(parts, name, |value| Some(value.to_owned()))) {
+                [Known::Value(directory), Known::Value(name)] => Known::Value(format!("{directory}/{name}")),
+                [Known::Unknown(why), _] | [_, Known::Unknown(why)] => Known::Unknown(why),
+            },
             state: parse_section(cluster("cluster"), State::of),
             nodes: parse_section(cluster("nodes"), Nodes::read),
             upstream,
         })
+    }
+
+    /// Whether this replica has more data than another one; `None` if that is unknown. A restart keeps the data in an append-only file but
+    /// not its offset, and many liveness probes restart a replica without a master: then only the keys can be counted.
+    pub(super) fn is_ahead_of(&self, other: &Self) -> Option<bool> {
+        if let Some(offset) = self.comparable_offset(other) {
+            return Some(offset > other.offset);
+        }
+        let has_restarted = [self, other].iter().any(|one| one.offset <= 1) && self.has_aof && other.has_aof;
+        has_restarted.then_some(self.keys.value()? > other.keys.value()?)
     }
 
     /// Returns its replication offset, if it can be compared with the other server's.

@@ -207,7 +207,7 @@ fn every_remaining_sentinel_forgets_the_removed_member() {
     let planned = removal(&outputs, "node-2");
     assert_eq!(objections(&planned), ["tolerance: 2 sentinels of 3 would remain"]);
     let steps: Vec<_> = planned.after.iter().map(|step| step.effect.to_string()).collect();
-    let forget = |pod: &str| format!("make the sentinel of {pod} forget node-2 (SENTINEL RESET mymaster)");
+    let forget = |pod: &str| format!("make the sentinel of {pod} forget former pods (SENTINEL RESET mymaster)");
     assert_eq!(steps, [forget("node-0"), forget("node-1")]);
     let crate::plan::Check::Engine(check) = &planned.after[0].ensures[0] else { panic!("{planned:?}") };
     let Verdict::Fails(Objection { kind: ObjectionKind::Transient, measured: why, .. }) =
@@ -215,7 +215,7 @@ fn every_remaining_sentinel_forgets_the_removed_member() {
     else {
         panic!("the check holds before the reset")
     };
-    assert_eq!(why, "the sentinel of node-0 still lists node-2");
+    assert_eq!(why, "the sentinel of node-0 lists a former pod");
     // The check does not hold either while the sentinel has not found the others again.
     let mut unresponsive = text("healthy", "node-0.sentinel");
     for (from, to) in [("== replicas", "== sentinels"), ("== sentinels", "== ckquorum")] {

@@ -4,10 +4,13 @@ use std::collections::BTreeSet;
 
 use super::sentinel::{self, MonitoredMaster};
 use super::server::{ConnectedReplica, Server};
-use super::{cluster, findings, objections};
+use super::{cluster, findings, objections, recognise};
+use crate::engine::fingerprint::Recognition;
+use crate::engine::operation::Definition;
 use crate::engine::probed;
 use crate::model::{Known, Lag, Member, Pod, ProbeOutput, Role, Sessions, Topology, Workload};
 use crate::phrase::{count, few};
+use crate::plan::{ObjectRef, Process};
 
 /// A pod with its server and its sentinel.
 pub(super) type ProbedPod<'a> = probed::ProbedPod<'a, Server, Details>;
@@ -16,13 +19,41 @@ pub(super) type ProbedPods<'a> = probed::ProbedPods<'a, Server, Details>;
 pub(super) struct Details {
     /// The masters that its sentinel monitors, or the reason why they are unknown; `None` without a sentinel.
     pub(super) sentinel: Option<Result<Vec<MonitoredMaster>, String>>,
+    /// Its master, as each of the sentinels in other pods reports it.
+    outside: Option<Result<Vec<MonitoredMaster>, String>>,
 }
 
 pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> ProbedPods<'a> {
-    probed::parse(pods, outputs, Server::read).with_details(|pod| Details { sentinel: sentinel::read(outputs, pod) })
+    probed::parse(pods, outputs, Server::read).with_details(|pod| Details {
+        sentinel: sentinel::read(outputs, pod),
+        outside: sentinel::read_outside(outputs, pod),
+    })
 }
 
 impl ProbedPod<'_> {
+    /// What the sentinel of this pod reports, or else those that monitor its server from other pods.
+    pub(super) fn sentinel_views(&self) -> Option<&Result<Vec<MonitoredMaster>, String>> {
+        self.details.sentinel.as_ref().or(self.details.outside.as_ref())
+    }
+
+    /// Names them in a sentence.
+    pub(super) fn sentinel_name(&self) -> String {
+        if self.details.sentinel.is_some() {
+            format!("the sentinel of {}", self.name())
+        } else {
+            "a sentinel".to_owned()
+        }
+    }
+
+    /// The command for the sentinel of this pod, or else the one for those in other pods.
+    pub(super) fn ask_sentinel(&self, [own, outside]: [Definition; 2], master: &str) -> Option<Process> {
+        let (container, operation) = match recognise::sentinel(self.pod) {
+            Some(container) => (container, own),
+            None => (recognise::FINGERPRINT.container(self.pod)?, outside),
+        };
+        Some(Process { pod: ObjectRef::of(&self.pod.meta), container, operation: operation.with(&[master]) })
+    }
+
     /// Whether the server reports that it is a master.
     pub(super) fn is_master(&self) -> bool {
         self.server().is_some_and(|server| server.upstream.is_none())
@@ -35,7 +66,7 @@ pub(super) fn is_cluster(probed_pods: &ProbedPods<'_>) -> bool {
 }
 
 pub(super) fn has_sentinels(probed_pods: &ProbedPods<'_>) -> bool {
-    probed_pods.iter().any(|probed| probed.details.sentinel.is_some())
+    probed_pods.iter().any(|probed| probed.sentinel_views().is_some())
 }
 
 /// Whether Sentinel or Redis Cluster demotes a master that returns after a failover.
@@ -200,7 +231,9 @@ fn sentinel_summary(probed_pods: &ProbedPods<'_>) -> Option<String> {
     let monitored: Vec<&MonitoredMaster> =
         sentinels.iter().filter_map(|sentinel| sentinel.as_ref().ok()).flatten().collect();
     if sentinels.is_empty() {
-        return None;
+        let outside = probed_pods.iter().find_map(|probed| probed.details.outside.as_ref()?.as_ref().ok())?;
+        let MonitoredMaster { name, quorum, .. } = outside.first()?;
+        return Some(format!("{} in other pods for {name}, quorum {quorum}", count(outside.len(), "sentinel")));
     }
     let names: BTreeSet<&str> = monitored.iter().map(|monitored| monitored.name.as_str()).collect();
     let quorums: BTreeSet<u32> = monitored.iter().map(|monitored| monitored.quorum).collect();

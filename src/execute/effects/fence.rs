@@ -17,7 +17,7 @@ use crate::model::{FENCE_LABEL, FENCED_UID, HELPER_LABEL, Namespace, is_fence_re
 use crate::plan::{BoundVolume, RunId};
 
 /// For people who look at the PVC. It is the value of an annotation with the key [`FENCE_LABEL`].
-const EXPLANATION: &str =
+pub(super) const EXPLANATION: &str =
     "Lost on purpose, so that a former primary cannot start. Do not delete it; see kubectl stateful status.";
 
 /// Whether the member of a PV cannot start with it.
@@ -46,12 +46,7 @@ impl Fence<'_> {
                         claim.name()
                     )));
                 }
-                // One patch: with the policy `Delete`, a PV without its PVC would be erased.
-                let patch = json!({
-                    "metadata": {"labels": {FENCE_LABEL: volume.label(FENCE_LABEL).or(volume.reclaim_policy())}},
-                    "spec": {"persistentVolumeReclaimPolicy": "Retain", "claimRef": {"uid": FENCED_UID}},
-                });
-                volume = self.persistent_volumes().with_mode(mode).patch_unchanged(&volume, patch).await?;
+                volume = self.unbind(&volume, mode).await?;
             }
             if mode == RequestMode::DryRun {
                 continue;
@@ -151,13 +146,22 @@ impl Fence<'_> {
         Ok((claim, volume))
     }
 
+    /// One patch: with the policy `Delete`, a PV without its PVC would be erased.
+    pub(super) async fn unbind(&self, volume: &Pv, mode: RequestMode) -> Result<Pv, ClusterError> {
+        let patch = json!({
+            "metadata": {"labels": {FENCE_LABEL: volume.label(FENCE_LABEL).or(volume.reclaim_policy())}},
+            "spec": {"persistentVolumeReclaimPolicy": "Retain", "claimRef": {"uid": FENCED_UID}},
+        });
+        self.persistent_volumes().with_mode(mode).patch_unchanged(volume, patch).await
+    }
+
     /// Without a uid, the PV is reserved for the next PVC of that name. The controller may clear a reference that it has set itself.
-    async fn refer(&self, volume: &Pv, name: &str, uid: Option<&str>) -> Result<(), ClusterError> {
+    pub(super) async fn refer(&self, volume: &Pv, name: &str, uid: Option<&str>) -> Result<Pv, ClusterError> {
         let patch = json!({
             "metadata": {"annotations": {BOUND_BY_CONTROLLER: null}},
             "spec": {"claimRef": {"name": name, "uid": uid, "resourceVersion": null}},
         });
-        self.persistent_volumes().patch_unchanged(volume, patch).await.map(drop)
+        self.persistent_volumes().patch_unchanged(volume, patch).await
     }
 
     async fn annotate(&self, claim: &Pvc, annotations: Value) -> Result<(), ClusterError> {
@@ -165,11 +169,11 @@ impl Fence<'_> {
         self.claims().patch(claim.name(), &patch).await.map(drop)
     }
 
-    fn claims(&self) -> Api<'_, PersistentVolumeClaim> {
+    pub(super) fn claims(&self) -> Api<'_, PersistentVolumeClaim> {
         self.cluster.namespaced(self.namespace)
     }
 
-    fn persistent_volumes(&self) -> Api<'_, PersistentVolume> {
+    pub(super) fn persistent_volumes(&self) -> Api<'_, PersistentVolume> {
         self.cluster.cluster_scoped()
     }
 }

@@ -19,6 +19,7 @@ pub(super) mod migrate;
 pub(crate) mod network_policies;
 pub(super) mod nodes;
 pub(crate) mod pod_template;
+mod rebind;
 pub(crate) mod recreate;
 pub(crate) mod resize;
 pub(crate) mod rollout;

@@ -3,6 +3,7 @@
 use super::judge_deleted;
 use super::pod::deletion_progress;
 use crate::analyze::facts::{PodState, Row};
+use crate::analyze::start_failure;
 use crate::model::{
     Claim, Code, CopyState, Known, Member, Needs, NodeName, Pod, PodName, Resource, Role, Severity, Verdict,
 };
@@ -19,6 +20,8 @@ pub(super) fn describe(member: &PodName, is: &MemberIs) -> String {
         MemberIs::ScheduledOn { to, .. } => format!("{member} is scheduled on {}", node_or_any(to)),
         MemberIs::RunningOn { to, .. } => format!("{member} is ready on {}", node_or_any(to)),
         MemberIs::Fenced(_) => format!("{member} is fenced"),
+        MemberIs::NotFailing => format!("{member} can start"),
+        MemberIs::Ready => format!("{member} is ready"),
         MemberIs::InSync => format!("{member} is in sync"),
         MemberIs::Rejoined => format!("{member} is in its cluster and in sync"),
         MemberIs::WithoutClients => format!("{member} has no clients, or does not respond"),
@@ -28,7 +31,7 @@ pub(super) fn describe(member: &PodName, is: &MemberIs) -> String {
 pub(super) fn reads(is: &MemberIs) -> RequiredReads {
     let pods = RequiredReads { pods: true, ..RequiredReads::default() };
     match is {
-        MemberIs::NotScheduled { .. } => pods,
+        MemberIs::NotScheduled { .. } | MemberIs::NotFailing | MemberIs::Ready => pods,
         MemberIs::Fenced(_) => RequiredReads { claims: true, volumes: true, ..RequiredReads::default() },
         MemberIs::Evicted { .. } => RequiredReads { nodes: true, ..pods },
         MemberIs::ScheduledOn { .. } | MemberIs::RunningOn { .. } => RequiredReads { claims: true, ..pods },
@@ -43,6 +46,14 @@ pub(super) fn judge(situation: &Situation<'_>, member: &PodName, is: &MemberIs) 
         MemberIs::ScheduledOn { to, claims } => is_scheduled_on(situation, member, to.as_ref(), claims),
         MemberIs::RunningOn { to, claims } => runs_on(situation, member, to.as_ref(), claims),
         MemberIs::Fenced(volumes) => is_fenced(situation, member, volumes),
+        MemberIs::NotFailing => situation
+            .pod(member)
+            .and_then(start_failure)
+            .map_or(Verdict::Holds, |why| Verdict::broken(format!("{member} cannot start: {why}"))),
+        MemberIs::Ready => match situation.database.rows.iter().find(|row| row.wanted && row.pod == *member) {
+            Some(row) => is_ready(row),
+            None => Verdict::broken(format!("{member} was removed by a scale-down")),
+        },
         MemberIs::InSync => is_in_sync(situation, member),
         MemberIs::Rejoined => has_rejoined(situation, member),
         MemberIs::WithoutClients => has_no_clients(situation, member),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{MemberVolume, MemberVolumes, target};
 use crate::analyze::volume_nodes_hint;
-use crate::model::{Claim, CsiDriver, Node, NodeName, Objection, Pod, PodName, Rule};
+use crate::model::{Claim, CsiDriver, Node, NodeName, Objection, Pod, PodName, Rule, Snapshot, Workload};
 use crate::phrase::few;
 use crate::planner::Situation;
 
@@ -79,7 +79,19 @@ fn is_source(member: &MemberVolumes<'_>, node: &Node) -> bool {
 
 /// The reasons why a node cannot run the member.
 pub(super) fn rejection_reasons(situation: &Situation<'_>, member: &MemberVolumes<'_>, node: &Node) -> Vec<String> {
-    let scheduling = &situation.workload.template.scheduling;
+    let mut reasons = scheduling_conflicts(situation, situation.workload, node, &[&member.row.pod]);
+    reasons.extend(volume_conflicts(situation, member, node));
+    reasons
+}
+
+/// The reasons why a node cannot run a pod of a StatefulSet once the `leaving` members have stopped, apart from its volumes.
+pub(in crate::planner) fn scheduling_conflicts(
+    situation: &Situation<'_>,
+    set: &Workload,
+    node: &Node,
+    leaving: &[&PodName],
+) -> Vec<String> {
+    let scheduling = &set.template.scheduling;
     let mut reasons = Vec::new();
     if !node.is_ready() {
         reasons.push("NotReady".to_owned());
@@ -98,14 +110,12 @@ pub(super) fn rejection_reasons(situation: &Situation<'_>, member: &MemberVolume
     if !scheduling.selects(node) {
         reasons.push("does not match the pod's node selector or affinity".to_owned());
     }
-    reasons.extend(anti_affinity_conflict(situation, member, node));
-    reasons.extend(volume_conflicts(situation, member, node));
+    reasons.extend(anti_affinity_conflict(situation.snapshot, set, node, leaving));
     reasons
 }
 
 /// Finds a pod that anti-affinity keeps apart from the member.
-fn anti_affinity_conflict(situation: &Situation<'_>, member: &MemberVolumes<'_>, node: &Node) -> Option<String> {
-    let (set, snapshot) = (situation.workload, situation.snapshot);
+fn anti_affinity_conflict(snapshot: &Snapshot, set: &Workload, node: &Node, leaving: &[&PodName]) -> Option<String> {
     set.template.scheduling.anti_affinity.iter().find_map(|term| {
         let value = node.meta.labels.get(&term.topology)?;
         let in_same_domain = |name: &NodeName| {
@@ -114,7 +124,7 @@ fn anti_affinity_conflict(situation: &Situation<'_>, member: &MemberVolumes<'_>,
         };
         let is_other = |pod: &&Pod| {
             pod.meta.namespace == set.meta.namespace
-                && pod.meta.uid != member.pod.uid
+                && !leaving.contains(&&pod.name())
                 && !matches!(pod.phase.as_str(), "Succeeded" | "Failed")
                 && term.from.matches(&pod.meta.labels)
         };

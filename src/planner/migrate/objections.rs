@@ -43,8 +43,11 @@ pub(super) fn objections(
     objections.extend(check_not_deleting(situation));
     objections.extend(check_owner(situation));
     objections.extend(check_autoscalers(situation, "the StatefulSet must not be scaled during the migration"));
-    objections.extend(check_rollout(situation));
-    objections.extend(check_update_strategy(situation));
+    // A rollout waits for a member that is absent, and its next pod may get the new revision in any case.
+    if !member.is_absent {
+        objections.extend(check_rollout(situation));
+        objections.extend(check_update_strategy(situation));
+    }
     objections.extend(check_tolerations(situation, to, move_kind));
     objections.extend(check_host_paths(situation).into_iter().filter(|_| !member.stays));
     objections.extend(match to {

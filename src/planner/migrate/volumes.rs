@@ -125,8 +125,7 @@ impl<'a> MemberVolumes<'a> {
         };
         let set = situation.workload;
         let mut volumes = Vec::new();
-        for template in &set.claim_templates {
-            let name = format!("{}-{member}", template.name);
+        for (template, name) in set.claims_of(member) {
             let bound = snapshot
                 .claims
                 .iter()
@@ -142,7 +141,7 @@ impl<'a> MemberVolumes<'a> {
             };
             let pinned_to = situation.pinned_node(volume);
             let (is_replaced, class) = (pinned_to.is_some(), claim.class.clone());
-            volumes.push(MemberVolume { template: &template.name, claim, volume, pinned_to, is_replaced, class });
+            volumes.push(MemberVolume { template, claim, volume, pinned_to, is_replaced, class });
         }
         Ok(Self { row, pod, node, volumes, stays: false, is_absent: false })
     }

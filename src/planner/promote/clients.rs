@@ -19,6 +19,8 @@ const REQUEST_TIMEOUT: Timeout = Timeout::seconds(30);
 const POOLERS: &[&str] =
     &["pgbouncer", "pooler", "pgpool", "pgcat", "odyssey", "proxysql", "haproxy", "maxscale", "router", "twemproxy"];
 
+const RELEASE_LABEL: &str = "app.kubernetes.io/instance";
+
 const CLIENTS_FOLLOW: &str = "clients must reach the new primary";
 
 /// How clients reach the primary.
@@ -28,6 +30,8 @@ pub(in crate::planner) struct ClientRouting {
     pub(in crate::planner) before_fencing: Vec<Step>,
     /// The steps that redirect clients.
     pub(in crate::planner) steps: Vec<Step>,
+    /// The steps for the new pod of a primary that stays.
+    pub(in crate::planner) after_restart: Vec<Step>,
     /// The changes that a failover manager makes instead of steps.
     pub(in crate::planner) awaited: Vec<Check>,
     /// Notes for the plan.
@@ -39,6 +43,23 @@ pub(in crate::planner) struct ClientRouting {
 }
 
 impl ClientRouting {
+    /// Clients keep their way to a primary that stays. Only its role labels must be put on its new pod.
+    pub(in crate::planner) fn unchanged(situation: &Situation<'_>, primary: &PodName) -> Self {
+        let route = situation.routes.to(primary);
+        let exclusive = route.value().into_iter().flat_map(|route| &route.exclusive);
+        let service = exclusive.min_by_key(|service| service.is_headless()).map(|service| service.meta.name.clone());
+        let template = &situation.set_of(primary.as_str()).template.labels;
+        let labels =
+            situation.pod(primary).into_iter().flat_map(|pod| pod.meta.labels.iter().map(move |label| (pod, label)));
+        let own = labels.filter(|(_, (key, value))| is_primary_label(key, value) && template.get(*key) != Some(value));
+        let restore = |(pod, (key, value)): (&Pod, (&String, &String))| {
+            let (pod, from) = (ObjectRef::of(&pod.meta), template.get(key).cloned());
+            let effect = Effect::Label { pod, key: key.clone(), from, to: Some(value.clone()) };
+            Step::idempotent(effect, Undo::NotNeeded { why: "it stays the primary".to_owned() }, REQUEST_TIMEOUT)
+        };
+        Self { service, after_restart: own.map(restore).collect(), ..Self::default() }
+    }
+
     /// The steps that redirect clients again at the end: `kubectl apply` reverts a selector, and a new pod has no role label.
     pub(in crate::planner) fn repeated_steps(&self) -> Vec<Step> {
         let can_be_reverted = |step: &&Step| {
@@ -300,6 +321,21 @@ fn manifest_notes(services: &[&Service], steps: &[Step]) -> impl Iterator<Item =
             format!("if service/{name} has a manifest, select {to} there too: applying the old one stops writes")
         })
     })
+}
+
+/// The Service of a proxy in the same release as the database.
+pub(super) fn proxy(situation: &Situation<'_>) -> Option<String> {
+    let release =
+        situation.workload.meta.labels.get(RELEASE_LABEL).or(situation.workload.template.labels.get(RELEASE_LABEL));
+    let is_own = |service: &&Service| {
+        let is_related = release.map_or(service.meta.name.starts_with(&situation.workload.meta.name), |name| {
+            service.selector.get(RELEASE_LABEL) == Some(name)
+        });
+        service.meta.namespace == *situation.namespace()
+            && is_related
+            && service.meta.name.rsplit('-').next().is_some_and(|word| POOLERS.contains(&word))
+    };
+    situation.snapshot.services.iter().find(is_own).map(|service| service.meta.name.clone())
 }
 
 /// Notes on Services whose name suggests a connection pooler.

@@ -25,6 +25,9 @@ const POD_STOP_SECONDS: u64 = 120;
 /// Timeout for a member to start again. Its volumes may have to be attached to another node.
 const START_TIMEOUT: Timeout = Timeout::seconds(600);
 
+/// A server that has run for less after a crash is expected to crash again.
+const CRASH_SECONDS: i64 = 20;
+
 /// Grace period, in seconds, of a server that does not respond.
 const GRACE_SECONDS: u32 = 1;
 
@@ -105,7 +108,7 @@ fn can_move(situation: &Situation<'_>, failed: &FailedPrimary) -> bool {
 }
 
 /// The slower ways, if another node can use the volumes of a primary whose node is down.
-fn alternatives(situation: &Situation<'_>, failed: &FailedPrimary, parts: &PlanParts) -> Vec<String> {
+fn alternatives(situation: &Situation<'_>, failed: &FailedPrimary, parts: &PlanParts<'_>) -> Vec<String> {
     let (pod, namespace) = (&failed.pod, situation.namespace());
     if !can_move(situation, failed) || situation.is_fenced(pod) {
         return Vec::new();
@@ -126,7 +129,7 @@ parts.promotion.limit_loss.as_ref().map(|_| format!("instead, to fail over only 
 pub(super) fn deferred_measurement<'p>(
     situation: &Situation<'_>,
     failed: &FailedPrimary,
-    parts: &'p PlanParts,
+    parts: &'p PlanParts<'_>,
 ) -> Option<&'p Rejoin> {
     parts.promotion.limit_loss.as_ref().filter(|_| can_move(situation, failed))
 }
@@ -173,7 +176,7 @@ pub(in crate::planner) fn data_loss_confirmation(failed: &FailedPrimary) -> Conf
 /// Refusals because more data would be lost than was accepted.
 pub(in crate::planner) fn check_data_loss(
     situation: &Situation<'_>,
-    parts: &PlanParts,
+    parts: &PlanParts<'_>,
     request: &Promote,
 ) -> Vec<Objection> {
     let (Some(accepted), Some(measured)) = (request.failover, &parts.promotion.loss) else { return Vec::new() };
@@ -208,7 +211,7 @@ pub(in crate::planner) fn check_data_loss(
     found
 }
 
-impl PlanParts {
+impl PlanParts<'_> {
     pub(in crate::planner) fn lost_transactions(&self) -> Known<u64> {
         let unknown =
             || Known::Unknown(self.promotion.objections.first().map(|one| one.measured.clone()).unwrap_or_default());
@@ -340,7 +343,9 @@ pub(in crate::planner) fn rejoin(
             let volumes = (HelperVolumes::Fenced(failed.volumes.clone()), failed.node.clone());
             let [mut run, delete] = helper::steps((&failed.pod, &failed.container), volumes, &rejoin);
             run.requires = stopped.into_iter().chain(fenced_checks(situation, failed)).collect();
-            [run, delete, Step { ensures: rejoin.rejoined_when, ..unfence }].into_iter().chain(rejoin.after).collect()
+            let starts = Check::Member(failed.pod.clone(), MemberIs::NotFailing);
+            let ensures = std::iter::once(starts).chain(rejoin.rejoined_when).collect();
+            [run, delete, Step { ensures, ..unfence }].into_iter().chain(rejoin.after).collect()
         }
         (None, Some(demote)) => {
             vec![Step { requires: stopped.into_iter().chain(demote.requires.clone()).collect(), ..unfence }, demote]
@@ -371,9 +376,12 @@ pub(in crate::planner) fn can_start(situation: &Situation<'_>, failed: &FailedPr
 pub(in crate::planner) fn interim_notes(
     situation: &Situation<'_>,
     failed: &FailedPrimary,
-    parts: &PlanParts,
+    parts: &PlanParts<'_>,
 ) -> Vec<String> {
     let to = &parts.candidate.name();
+    if parts.exchange.is_some() {
+        return still_running_note(failed).into_iter().chain(alternatives(situation, failed, parts)).collect();
+    }
     let postponed = can_start(situation, failed).err().filter(|_| failed.node_ready);
     let postponed = postponed.map(|why| format!("{} does not start again in this run: {why}", failed.pod));
     [still_running_note(failed), postponed, ordered_ready_note(situation, to)]
@@ -576,7 +584,8 @@ pub(in crate::planner) fn locate(situation: &Situation<'_>, name: &PodName) -> R
     let node = situation.node_of(name).cloned().or_else(|| pinned_node(situation, name));
     let node_ready = node.as_ref().is_none_or(|node| situation.node(node).is_some_and(Node::is_ready));
     let server = situation.pod(name).filter(|_| node_ready).and_then(|_| member_server(situation, name).ok());
-    let running = server.filter(|server| situation.pod(name).is_some_and(|pod| pod.runs(&server.container)));
+    let running =
+        server.filter(|server| situation.pod(name).is_some_and(|pod| keeps_running(situation, pod, &server.container)));
     let container = match &running {
         Some(server) => Some(server.container.clone()),
         None => situation.database.rows.iter().find_map(|row| database_container(situation, &row.pod)),
@@ -589,6 +598,17 @@ pub(in crate::planner) fn locate(situation: &Situation<'_>, name: &PodName) -> R
         node,
         node_ready,
     })
+}
+
+/// A container in a crash loop runs for moments. What was measured there could not be measured again before its pod is deleted.
+fn keeps_running(situation: &Situation<'_>, pod: &Pod, container: &ContainerName) -> bool {
+    let mut states = pod.container_states.iter().filter(|state| state.name == *container);
+    let has_just_failed = states.any(|state| {
+        let since = if let crate::model::Phase::Running { since } = state.now { since } else { None };
+        state.last_end.as_ref().is_some_and(|end| end.exit_code != 0)
+            && since.is_some_and(|since| situation.snapshot.taken_at.duration_since(since).as_secs() < CRASH_SECONDS)
+    });
+    pod.runs(container) && !has_just_failed
 }
 
 fn database_container(situation: &Situation<'_>, pod: &PodName) -> Option<ContainerName> {

@@ -1,6 +1,7 @@
 //! Plans a promotion, and lists the members that can be promoted.
 
 pub(super) mod clients;
+mod exchange;
 pub(super) mod failover;
 pub(super) mod old_primary;
 mod phases;
@@ -18,16 +19,18 @@ use crate::engine::{
     AcceptedLoss, FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, Redirect, SwitchoverPath,
 };
 use crate::model::{
-    Code, Known, Objection, ObjectionKind, Overrides, Pod, PodName, Probe, Resource, Role, Rule, Severity, SyncState,
-    Workload,
+    Code, Known, NodeName, Objection, ObjectionKind, Overrides, Pod, PodName, Probe, Resource, Role, Rule, Severity,
+    SyncState, Uid, Workload,
 };
 use crate::phrase::{bytes, kubectl, list};
 use crate::plan::{Check, Goal, ObjectRef, Plan, Run, RunId, SafeTo, Timeout};
-use clients::{ClientRouting, check_route, plan_failover_routing, plan_routing, sessions_note};
+use clients::{ClientRouting, plan_failover_routing, plan_routing, sessions_note};
+use exchange::Exchange;
 use old_primary::{is_safe_restart_recorded, next_restart_backoff, replace_pod};
 
 /// A request for a promotion.
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent options")]
 pub struct Promote {
     /// The expected primary (`--expected-primary`).
     pub expected: Option<PodName>,
@@ -47,6 +50,8 @@ pub struct Promote {
     pub verify_write: bool,
     /// Whether the old primary needs a new pod anyway. A switchover that stops its server may then replace the pod.
     pub replaces_pod: bool,
+    /// Whether the primary may keep its role and get the volumes of the candidate. That is of no use for a primary that must stop.
+    pub may_exchange: bool,
     /// The accepted data loss of a failover (`--failover`); `None` for a switchover.
     pub failover: Option<AcceptedLoss>,
 }
@@ -162,7 +167,8 @@ pub fn measure_data_loss(situation: &Situation<'_>, to: &PodName, request: &Prom
 }
 
 /// The inputs of a promotion plan.
-pub(super) struct PlanParts {
+pub(super) struct PlanParts<'a> {
+    pub(super) exchange: Option<Exchange<'a>>,
     pub(super) old_primary: OldPrimary,
     pub(super) candidate: MemberServer,
     /// The other replicas that take part.
@@ -175,9 +181,18 @@ pub(super) struct PlanParts {
 
 /// The candidate and the request of a planned promotion.
 pub(super) fn request_of(plan: &Plan) -> Option<(&PodName, Promote)> {
-    let Goal::Promote { from, to, failover } = &plan.goal else { return None };
+    let (from, to, failover, may_exchange) = if let Goal::Exchange { primary, candidate, failover } = &plan.goal {
+        (Some(primary), candidate, failover, true)
+    } else if let Goal::Promote { from, to, failover } = &plan.goal {
+        (from.as_ref(), to, failover, false)
+    } else {
+        return None;
+    };
     let failover = failover.then_some(AcceptedLoss::Any);
-    Some((to, Promote { expected: from.clone(), failover, overrides: plan.overrides(), ..Promote::default() }))
+    Some((
+        to,
+        Promote { expected: from.cloned(), failover, may_exchange, overrides: plan.overrides(), ..Promote::default() },
+    ))
 }
 
 /// Runs all checks again, immediately before the promotion starts.
@@ -200,24 +215,36 @@ pub(super) fn new_risks(situation: &Situation<'_>, to: &PodName, plan: &Plan) ->
 }
 
 /// Gets the steps of the engine, and those that redirect clients.
-pub(super) fn plan_parts(situation: &Situation<'_>, to: &PodName, request: &Promote) -> Result<PlanParts, Objection> {
+pub(super) fn plan_parts<'a>(
+    situation: &Situation<'a>,
+    to: &PodName,
+    request: &Promote,
+) -> Result<PlanParts<'a>, Objection> {
     let mut engine_request = promotion_request(situation, to, request)?;
+    let from = engine_request.old_primary.name();
+    let exchange = Exchange::if_needed(situation, (&from, to), request)?;
+    engine_request.exchange = exchange.as_ref().map(|_| future_server(situation, &engine_request.old_primary));
     let clients = match &engine_request.old_primary {
+        _ if exchange.is_some() => ClientRouting::unchanged(situation, &from),
         OldPrimary::Healthy(server) => {
             plan_routing(situation, situation.pod(&server.name()), &engine_request.candidate)
         }
         OldPrimary::Failed(failed) => plan_failover_routing(situation, &failed.pod, &engine_request.candidate),
     };
-    let direct = engine_request.candidate.host.clone().unwrap_or_else(|| to.to_string());
+    let direct = engine_request.new_primary().host.clone().unwrap_or_else(|| to.to_string());
     engine_request.verify_host = request.verify_write.then(|| clients.service.clone().unwrap_or(direct));
     let mut promotion = situation.with_answers(|answers| situation.engine.promotion(answers, &engine_request));
-    promotion.objections.extend(role_reset::check_roles_last(situation, [&engine_request.old_primary.name(), to]));
+    promotion.handover.take_over.extend(clients.after_restart.clone());
+    if exchange.is_none() {
+        promotion.objections.extend(role_reset::check_roles_last(situation, [&from, to]));
+    }
     let left_out = engine_request.unreachable.iter().filter(|pod| situation.is_left_behind(pod));
     promotion.objections.extend(left_out.map(|pod| {
         Rule::Diverged.permanent(format!("{pod} has not followed the primary, and is left out")).about(pod.clone())
     }));
     let siblings = engine_request.siblings.iter().map(MemberServer::name).collect();
     Ok(PlanParts {
+        exchange,
         old_primary: engine_request.old_primary,
         candidate: engine_request.candidate,
         siblings,
@@ -225,6 +252,21 @@ pub(super) fn plan_parts(situation: &Situation<'_>, to: &PodName, request: &Prom
         promotion,
         clients,
     })
+}
+
+/// The old primary as it runs after an exchange. A failed one may have no pod now.
+fn future_server(situation: &Situation<'_>, primary: &OldPrimary) -> MemberServer {
+    let name = primary.name();
+    let set = situation.set_of(name.as_str());
+    let host = Some(format!("{name}.{}.{}.svc", set.service, set.meta.namespace));
+    match primary {
+        OldPrimary::Healthy(server) => server.clone(),
+        OldPrimary::Failed(failed) => MemberServer {
+            pod: ObjectRef { name: name.0, uid: Uid::default() },
+            container: failed.container.clone(),
+            host,
+        },
+    }
 }
 
 /// Describes the promotion for the engine: the old primary, the candidate and the other members.
@@ -263,6 +305,7 @@ fn promotion_request<'a>(
         workload: situation.workload,
         candidate,
         old_primary,
+        exchange: None,
         siblings,
         max_lag_bytes: situation.max_lag_bytes,
         path: request.path,
@@ -274,6 +317,7 @@ fn promotion_request<'a>(
             .and_then(|seconds| replace_pod(situation, &from, *seconds, request.replaces_pod)),
         restart_backoff,
         verify_host: None,
+        proxy: clients::proxy(situation),
     })
 }
 
@@ -350,7 +394,13 @@ fn common_objections(situation: &Situation<'_>) -> Vec<Objection> {
         found.push(Rule::NotRead.unknown(measured));
     }
     found.extend(check_owner(situation));
-    found.extend(situation.sets.iter().find_map(|(_, head)| check_rollout(situation, &head.rollout)));
+    // A rollout cannot finish before a member is back that is fenced, or whose node is down.
+    let is_down =
+        |name: &NodeName| situation.snapshot.nodes.iter().any(|node| node.name() == *name && !node.is_ready());
+    let is_absent = |pod| situation.is_fenced(pod) || situation.node_of(pod).is_some_and(is_down);
+    if !situation.database.rows.iter().any(|row| is_absent(&row.pod)) {
+        found.extend(situation.sets.iter().find_map(|(_, head)| check_rollout(situation, &head.rollout)));
+    }
     found
 }
 
@@ -375,7 +425,9 @@ fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Obje
         return found;
     }
     // Each of these makes all other reasons irrelevant, and their advice wrong.
-    if let Some(decisive) = check_queried(situation).or_else(|| role_reset::check_fixed_roles(situation)) {
+    let fixed_roles =
+        || role_reset::check_fixed_roles(situation).filter(|_| !exchange::is_possible(situation, request));
+    if let Some(decisive) = check_queried(situation).or_else(fixed_roles) {
         found.push(decisive);
         return found;
     }
@@ -413,14 +465,8 @@ pub(super) fn why_primary_stays(situation: &Situation<'_>, primary: &PodName, ov
     if !situation.topology.has_manual_roles() || !has_others || situation.other_manager().is_some() {
         return None;
     }
-    let by_route = || {
-        let pod = situation.pod(primary)?;
-        overrides.remaining(check_route(situation, situation.routes.to(primary).value()?, pod)).into_iter().next()
-    };
-    let why = role_reset::check_fixed_roles(situation).or_else(by_route)?;
-    let alternative =
-        why.rule.allow().map(|word| format!(" (--allow {word} switches over nevertheless)")).unwrap_or_default();
-    Some(why.measured + &alternative)
+    let reasons = overrides.remaining(exchange::why_primary_stays(situation, primary, None));
+    reasons.into_iter().next().map(|why| why.measured)
 }
 
 /// A member with an unknown role may accept writes.
@@ -447,8 +493,27 @@ fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
         Rule::Owner
             .permanent(format!("managed by {} ({})", owner.title, owner.by))
             .limit("the operator would revert the roles, or create a second primary")
-            .hint(switch.clone()),
+            .hint(fill_in(situation, switch)),
     )
+}
+
+/// Completes the command of an operator with the primary and the replica that has the least lag.
+fn fill_in(situation: &Situation<'_>, command: &str) -> String {
+    let replicas = situation.database.rows.iter().filter(|row| row.role == Known::Value(Role::Replica));
+    let best = replicas
+        .map(|row| Candidate { row: row.clone(), objections: Vec::new() })
+        .min_by_key(Candidate::rank)
+        .map(|one| one.row);
+    let values = [
+        ("namespace", Some(situation.namespace().to_string())),
+        ("primary", single_primary(situation).ok().map(|pod| pod.0)),
+        ("candidate", best.as_ref().map(|row| row.pod.to_string())),
+        ("ordinal", best.as_ref().map(|row| row.ordinal.to_string())),
+        ("instance", best.as_ref().map(|row| situation.set_of(row.pod.as_str()).meta.name.clone())),
+    ];
+    values.into_iter().fold(command.to_owned(), |text, (name, value)| {
+        text.replace(&format!("{{{name}}}"), &value.unwrap_or_else(|| name.to_uppercase()))
+    })
 }
 
 fn check_rollout(situation: &Situation<'_>, rollout: &Rollout) -> Option<Objection> {
@@ -490,7 +555,7 @@ fn assemble_plan(
     situation: &Situation<'_>,
     to: &PodName,
     request: &Promote,
-    mut parts: PlanParts,
+    mut parts: PlanParts<'_>,
     id: RunId,
     now: Timestamp,
 ) -> Plan {
@@ -499,12 +564,16 @@ fn assemble_plan(
     if parts.promotion.redirect == Redirect::ByFailoverManager {
         parts.clients.delegate_to_failover_manager();
     }
-    let goal = Goal::Promote { from: Some(from.clone()), to: to.clone(), failover: failed.is_some() };
+    let goal = match parts.exchange {
+        Some(_) => Goal::Exchange { primary: from.clone(), candidate: to.clone(), failover: failed.is_some() },
+        None => Goal::Promote { from: Some(from.clone()), to: to.clone(), failover: failed.is_some() },
+    };
+    let new_primary = if parts.exchange.is_some() { &from } else { to };
     let mut plan = Plan {
         summary: parts.promotion.summary.clone(),
         notes: [
             parts.promotion.notes.clone(),
-            left_out_notes(situation, &parts.unreachable, to),
+            left_out_notes(situation, &parts.unreachable, new_primary),
             parts.clients.notes.clone(),
         ]
         .concat(),
@@ -513,9 +582,15 @@ fn assemble_plan(
         ..situation.plan(id, now, goal, Vec::new())
     };
     plan.interim_notes.extend(sessions_note(situation, &from).filter(|_| !situation.is_sharded()));
-    let phases = match &failed {
-        None => phases::switchover(situation, parts, now),
-        Some(failed) => {
+    if let Some(exchange) = &parts.exchange {
+        plan.interim_notes.splice(..0, exchange.notes(failed.is_some()));
+        plan.absent.extend(exchange.absent(situation, failed.as_ref()));
+    }
+    let phases = match (&failed, parts.exchange.is_some()) {
+        (None, false) if parts.promotion.needs_absence => phases::by_absence(situation, parts),
+        (None, false) => phases::switchover(situation, parts, now),
+        (None, true) => exchange::switchover(situation, parts),
+        (Some(failed), is_exchange) => {
             plan.confirmations = failover::confirmations(situation, failed);
             plan.failed_at = failover::failed_at(situation, failed);
             let (mut rejoining, mut measurement) = (failed.clone(), Vec::new());
@@ -528,7 +603,8 @@ fn assemble_plan(
                 (rejoining.node, rejoining.node_ready) = (None, true);
             }
             plan.absent.extend(
-                failover::can_start(situation, &rejoining).is_err().then(|| failover::absent(situation, &rejoining)),
+                (!is_exchange && failover::can_start(situation, &rejoining).is_err())
+                    .then(|| failover::absent(situation, &rejoining)),
             );
             plan.interim_notes.extend(failover::interim_notes(situation, &rejoining, &parts));
             let max_loss =
@@ -553,10 +629,16 @@ fn left_out_notes(situation: &Situation<'_>, unreachable: &[PodName], to: &PodNa
 }
 
 /// The checks of one candidate, those of the engine last.
-fn candidate_objections(situation: &Situation<'_>, row: &Row, request: &Promote, parts: &PlanParts) -> Vec<Objection> {
+fn candidate_objections(
+    situation: &Situation<'_>,
+    row: &Row,
+    request: &Promote,
+    parts: &PlanParts<'_>,
+) -> Vec<Objection> {
     let mut found = Vec::new();
     // A replica may be NotReady only because it has no primary to replicate from. Promoting it resolves that.
-    let orphaned = request.failover.is_some() && parts.promotion.redirect == Redirect::ByFailoverManager;
+    let orphaned = request.failover.is_some()
+        && (parts.promotion.redirect == Redirect::ByFailoverManager || parts.exchange.is_some());
     if row.state != PodState::Ready && !(orphaned && matches!(row.state, PodState::NotReady(_))) {
         let why = match &row.state {
             PodState::NotReady(why) | PodState::Pending(why) | PodState::Failed(why) | PodState::Unknown(why) => why,

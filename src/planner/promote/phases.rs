@@ -4,9 +4,9 @@ use jiff::Timestamp;
 
 use super::clients::ClientRouting;
 use super::old_primary::record_safe_restart;
-use super::{PlanParts, failover};
-use crate::engine::{FailedPrimary, MemberServer, Promotion, Redirect};
-use crate::model::PodName;
+use super::{PlanParts, exchange, failover};
+use crate::engine::{FailedPrimary, MemberServer, OldPrimary, Promotion, Redirect};
+use crate::model::{PodName, Rule};
 use crate::plan::{
     AppliedWhen, Check, Effect, EngineCheck, MemberIs, OnFailure, OnInterruption, Outage, Phase, Plan, RolesHave,
     SafeTo, Step, Undo, UndoRules, When,
@@ -14,7 +14,7 @@ use crate::plan::{
 use crate::planner::Situation;
 
 /// Prepare, fence the old primary, promote the candidate and redirect the clients, attach the others.
-pub(super) fn switchover(situation: &Situation<'_>, parts: PlanParts, now: Timestamp) -> Vec<Phase> {
+pub(super) fn switchover(situation: &Situation<'_>, parts: PlanParts<'_>, now: Timestamp) -> Vec<Phase> {
     let PlanParts { old_primary, candidate, promotion, clients, .. } = parts;
     let Promotion { before, fence, promote, mut after, in_one_batch: is_batch, .. } = promotion;
     let (from, to) = (&old_primary.name(), &candidate.name());
@@ -75,17 +75,46 @@ pub(super) fn switchover(situation: &Situation<'_>, parts: PlanParts, now: Times
     phases
 }
 
+/// Prepare, take the primary down until the failover manager has promoted the candidate, let it start, wait until clients write again.
+pub(super) fn by_absence(situation: &Situation<'_>, parts: PlanParts<'_>) -> Vec<Phase> {
+    let PlanParts { old_primary: OldPrimary::Healthy(primary), promotion, clients, .. } = parts else {
+        return Vec::new();
+    };
+    let Promotion { before, promote, after, handover, verify_write, .. } = promotion;
+    let (from, volumes) = (&primary.name(), situation.bound_volumes(&primary.name()));
+    let unchanged =
+        Phase { on_failure: OnFailure::RollBack, on_interruption: OnInterruption::RollBack, ..Phase::default() };
+    let fence = failover::set_fence(from, &volumes, true);
+    let undo = Undo::Impossible { why: "the failover manager promotes another member".to_owned() };
+    let stop = Step { requires: handover.may_stop, undo, ..exchange::delete_pod(situation, &primary.pod) };
+    let why = format!("the failover manager may be promoting another member, and {from} would start as a primary");
+    let undo = UndoRules {
+        requires: vec![only_primaries([from])],
+        risks: vec![(Rule::NotPromoted, why)],
+        ..UndoRules::default()
+    };
+    let unfence = failover::set_fence(from, &volumes, false);
+    // Pgpool-II may accept no client while a member that it takes for up has no address.
+    let paused = [stop].into_iter().chain(promote).chain([unfence]).chain(handover.take_over);
+    let rejoin = after.into_iter().chain(clients.steps).chain(handover.demote).chain(verify_write);
+    vec![
+        unchanged.with(before.into_iter().chain([fence])),
+        Phase { outage: Some(Outage::Down), undo, ..Phase::of(paused) },
+        Phase::of(rejoin),
+    ]
+}
+
 /// Prepare, fence the failed primary, promote the candidate and redirect the clients, attach the others, let the failed primary rejoin.
 /// `max_loss` is the announced number of transactions, unless any loss is accepted.
 pub(super) fn failover(
     situation: &Situation<'_>,
     (failed, rejoining): (&FailedPrimary, &FailedPrimary),
-    parts: PlanParts,
+    parts: PlanParts<'_>,
     max_loss: Option<u64>,
     measurement: Vec<Step>,
 ) -> Vec<Phase> {
-    let PlanParts { candidate, siblings, promotion, clients, .. } = parts;
-    let Promotion { before, mut promote, after, rejoins_when, .. } = promotion;
+    let PlanParts { candidate, siblings, promotion, clients, exchange, .. } = parts;
+    let Promotion { before, mut promote, after, rejoins_when, .. } = promotion.clone();
     let (from, to) = (&failed.pod, &candidate.name());
     let is_final = promote.iter().any(|step| matches!(step.undo, Undo::PointOfNoReturn { .. }));
     let (early_redirect, late_redirect) = split_redirect(&clients, promotion.redirect);
@@ -101,7 +130,7 @@ pub(super) fn failover(
     let mut fenced = unfenced.clone();
     if rejoins_when.is_none() {
         phases.push(redirecting(&unfenced, clients.before_fencing.clone()));
-        for step in failover::fence(situation, failed, max_loss, promotion.restart_risk) {
+        for step in failover::fence(situation, failed, max_loss, promotion.restart_risk.clone()) {
             phases.push(failover::fence_phase(&unfenced, step));
             fenced.on_interruption = OnInterruption::Resume;
         }
@@ -117,12 +146,23 @@ pub(super) fn failover(
         .map(|rejoined| failover::delete_after_failover(situation, failed, promoted.is_promoted.clone(), rejoined));
     phases.extend([
         Phase { on_failure: OnFailure::RollBack, ..fenced.with(measurement) },
-        fenced.with(promotion.fence),
+        fenced.with(promotion.fence.clone()),
         redirecting(&fenced, early_redirect),
-        Phase { must_be_watched, ..fenced.with(promote) },
-        promoted.redirecting(late_redirect),
-        promoted.phase(deletion.into_iter().flatten().chain(after)),
+        fenced.with(exchange.iter().map(|_| exchange::fence_step(situation, to))),
+        Phase {
+            must_be_watched,
+            undo: exchange.as_ref().map(|_| exchange::promotion_undo(from, &promotion.handover)).unwrap_or_default(),
+            ..fenced.with(promote)
+        },
     ]);
+    let roles = Check::Roles(RolesHave::NoPrimaryExcept { pods: vec![from.clone()], unless_managed: true });
+    guard_undo(&mut phases, (from, to), is_final.then_some(roles));
+    if let Some(exchange) = &exchange {
+        phases.extend(exchange::after_failover(situation, exchange, &candidate, promotion));
+        return phases;
+    }
+
+    phases.extend([promoted.redirecting(late_redirect), promoted.phase(deletion.into_iter().flatten().chain(after))]);
     await_failover_manager(&mut phases, &clients);
 
     phases.push(promoted.phase(promotion.verify_write));
@@ -131,8 +171,6 @@ pub(super) fn failover(
         phases.push(Phase { on_failure: OnFailure::Conclude, ..promoted.phase(rejoin) });
     }
     phases.push(promoted.redirecting(clients.repeated_steps()));
-    let roles = Check::Roles(RolesHave::NoPrimaryExcept { pods: vec![from.clone()], unless_managed: true });
-    guard_undo(&mut phases, (from, to), is_final.then_some(roles));
     phases
 }
 
@@ -165,7 +203,7 @@ impl Promoted {
     }
 }
 
-fn only_primaries<const N: usize>(pods: [&PodName; N]) -> Check {
+pub(super) fn only_primaries<const N: usize>(pods: [&PodName; N]) -> Check {
     Check::Roles(RolesHave::NoPrimaryExcept { pods: pods.into_iter().cloned().collect(), unless_managed: false })
 }
 

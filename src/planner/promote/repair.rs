@@ -68,6 +68,7 @@ pub fn repair(
     }
     if let Some((run, fenced)) = request.last_fencing.as_ref().zip(fenced.as_ref()) {
         objections.extend(check_promoted(situation, run, to, fenced));
+        objections.extend(check_comparable(situation, run, fenced));
         objections.extend(check_same_volumes(situation, run, to, fenced));
     }
     objections.extend(request.expected.as_ref().filter(|pod| !situation.is_primary(pod)).map(|expected| {
@@ -164,7 +165,7 @@ fn check_promoted(
     primary: &PodName,
     fenced: &FailedPrimary,
 ) -> Option<Objection> {
-    let Goal::Promote { to, .. } = &fencing.plan.goal else { return None };
+    let to = fencing.plan.goal.new_primary()?;
     let is_blocked = !situation.is_fenced(to) && blocked_members(situation, primary).contains(to);
     (is_blocked && fencing.has_started_point_of_no_return()).then(|| {
         let measured = format!("{to} was promoted by run {}, and has no running pod", fencing.plan.id);
@@ -173,6 +174,15 @@ fn check_promoted(
             .unknown(measured)
             .limit(limit)
             .hint(format!("first save the data of {to}, and delete its PVCs so that it is re-cloned"))
+    })
+}
+
+/// Refuses the rejoin of volumes whose transactions cannot be compared with those of the primary any more.
+fn check_comparable(situation: &Situation<'_>, fencing: &Run, fenced: &FailedPrimary) -> Option<Objection> {
+    (matches!(fencing.plan.goal, Goal::Exchange { .. }) && !super::exchange::can_rejoin(situation)).then(|| {
+        let rebuild = kubectl("stateful rebuild {} -n {}", &[&fenced.pod, situation.namespace()]);
+        let measured = format!("{} has the volumes of the old primary, whose binary log has ended", fenced.pod);
+        Rule::History.permanent(measured).hint(format!("give it a new volume, and keep the old one: `{rebuild}`"))
     })
 }
 
@@ -236,7 +246,12 @@ fn common_steps(situation: &Situation<'_>, primary: &MemberServer, abandoned: Op
             .hint("stop the writes to one of them, save its data, and re-clone it")
     }));
     let Some(run) = abandoned else {
-        return (!objections.is_empty()).then(|| Promotion { objections, ..Promotion::default() });
+        let after = situation.manager_cleanup(false);
+        return (!objections.is_empty() || !after.is_empty()).then(|| Promotion {
+            objections,
+            after,
+            ..Promotion::default()
+        });
     };
     let end = run.plan.point_of_no_return().or(run.plan.downtime().map(|steps| *steps.start())).unwrap_or_default();
     let is_preparation = |step: &&Step| {

@@ -32,7 +32,7 @@ fn template<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Option<&'
 /// The PVC of an ordinal, if the change applies to its StatefulSet.
 fn claim_of<'a>(situation: &Situation<'a>, storage: &StorageChange, member: &PodName) -> Option<&'a Claim> {
     let set = Some(situation.set_of(member.as_str())).filter(|set| set.name() == storage.set)?;
-    let name = format!("{}-{member}", storage.volume.template);
+    let (_, name) = set.claims_of(member).into_iter().find(|(volume, _)| *volume == storage.volume.template)?;
     situation.snapshot.claims.iter().find(|claim| claim.meta.namespace == set.meta.namespace && claim.meta.name == name)
 }
 
@@ -226,7 +226,10 @@ pub fn storage_notes(situation: &Situation<'_>, kind: RestartKind, storage: &Sto
                 .collect::<Vec<_>>(),
         )
     };
-    let field = format!("{volume} for volumeClaimTemplate {}", volume.template);
+    let field = match set.plain_claims.iter().find(|(name, _)| *name == volume.template) {
+        Some((_, claim)) => format!("{volume} for pvc/{claim}"),
+        None => format!("{volume} for volumeClaimTemplate {}", volume.template),
+    };
     notes.push(match situation.database.head.owner.as_ref().filter(|owner| owner.is_gitops) {
         _ if storage.keeps_template => "the template is not changed: a new member gets a volume as before".to_owned(),
         Some(owner) if owner.reverts => {

@@ -5,13 +5,13 @@ use jiff::Timestamp;
 use super::Restart;
 use crate::analyze::facts::{PodState, Row};
 use crate::engine::Maintenance;
-use crate::model::{Known, PodManagement, PodName, Role};
+use crate::model::{Known, PodManagement, PodName, Role, Verdict};
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, MemberIs, ObjectRef, OnFailure, Phase, Plan, PlannedState, PodIs, RolesHave,
     RunId, SafeTo, SetHas, Step, Timeout, Undo, When,
 };
-use crate::planner::Situation;
 use crate::planner::promote::member_server;
+use crate::planner::{Situation, checks};
 
 /// The timeout for a new pod to become ready and catch up, in seconds.
 const START_SECONDS: u64 = 600;
@@ -90,10 +90,16 @@ pub(super) fn plan(
         (as_primary && situation.topology.has_manual_roles() && row.role == Known::Value(Role::Primary))
             .then(|| Check::Roles(RolesHave::Primary(member.clone()))),
     );
+    // They try again only at intervals.
+    let replicas =
+        situation.database.rows.iter().filter(|other| as_primary && other.role == Known::Value(Role::Replica));
+    let replicas = replicas.filter(|other| checks::has_rejoined(situation, &other.pod) == Verdict::Holds);
+    ensures.extend(replicas.map(|other| Check::Member(other.pod.clone(), MemberIs::Rejoined)));
     let undo = Undo::NotNeeded { why: "it changes nothing".to_owned() };
     let timeout = Timeout::seconds(situation.pod_stop_seconds() + START_SECONDS);
     steps.push(Step { ensures, ..Step::idempotent(Effect::Wait { description }, undo, timeout) });
     steps.extend(after);
+    steps.extend(situation.manager_cleanup(true));
     let plan = situation.plan(id, now, Goal::Restart { pod: member.clone() }, Vec::new());
     Some(plan.with_phases([Phase { on_failure: OnFailure::Close, ..Phase::of(steps) }]))
 }

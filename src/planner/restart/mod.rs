@@ -102,11 +102,6 @@ impl Restart {
         Promote { expected: Some(from.clone()), overrides, step_timeout, replaces_pod, ..Promote::default() }
     }
 
-    /// Why a primary is restarted in place, without a switchover.
-    pub fn keeps_primary(&self, situation: &Situation<'_>, primary: &PodName) -> Option<String> {
-        why_primary_stays(situation, primary, &self.overrides)
-    }
-
     /// Whether a member still has the pod that is to be replaced.
     fn is_pending(&self, situation: &Situation<'_>, member: &PodName) -> bool {
         let pod = situation.pod(member).filter(|pod| pod.meta.deleting.is_none());
@@ -243,7 +238,7 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
         };
         let steps_down = member::steps_down(situation, row);
         let is_next = actions.is_empty() || actions == [Action::Hold] && row.state != PodState::Ready;
-        let mut found = safety::check_member(situation, restart, row, has_switchover || steps_down);
+        let mut found = safety::check_member(situation, row, has_switchover || steps_down);
         found.extend(safety::check_start_script(situation, restart, row, has_switchover));
         // Until the earlier members are back, other reasons say nothing about the time of this restart.
         let is_certain = |one: &Objection| {
@@ -343,7 +338,7 @@ fn switchover(
 ) -> Option<Result<Option<PodName>, Vec<Objection>>> {
     situation.engine.promoter.as_ref().filter(|_| row.state == PodState::Ready && is_primary(situation, row))?;
     replicas_of(situation, row).next()?;
-    if restart.keeps_primary(situation, &row.pod).is_some() {
+    if why_primary_stays(situation, &row.pod, &restart.overrides).is_some() {
         return None;
     }
     if !is_healthy && restart.rolling.kind != RestartKind::Member {

@@ -44,9 +44,7 @@ pub(in crate::planner) fn recheck(
     match situation.database.rows.iter().find(is_planned) {
         // It serves nobody, and only its restart brings it back.
         Some(row) if is_drained && row.role == Known::Value(Role::Detached) => {
-            found.extend(
-                check_member(situation, restart, row, false).into_iter().filter(|one| concerns_new_pod(one.rule)),
-            );
+            found.extend(check_member(situation, row, false).into_iter().filter(|one| concerns_new_pod(one.rule)));
         }
         Some(row) => {
             if !is_repair(situation, restart, row) {
@@ -58,7 +56,7 @@ pub(in crate::planner) fn recheck(
                 found.push(Rule::PrimaryKept.permanent(measured).limit(rule));
             }
             // The engine's first step has changed the settings that its objections are about.
-            let own = check_member(situation, restart, row, steps_down).into_iter();
+            let own = check_member(situation, row, steps_down).into_iter();
             found.extend(own.filter(|objection| !is_drained || objection.rule != Rule::Allocation));
         }
         None => found.push(
@@ -110,16 +108,9 @@ fn check_available(situation: &Situation<'_>, set: &Workload) -> Option<Objectio
 }
 
 /// The reasons against stopping a member. `is_demoted_first` leaves out those that apply only to a primary.
-pub(super) fn check_member(
-    situation: &Situation<'_>,
-    restart: &Restart,
-    row: &Row,
-    is_demoted_first: bool,
-) -> Vec<Objection> {
+pub(super) fn check_member(situation: &Situation<'_>, row: &Row, is_demoted_first: bool) -> Vec<Objection> {
     let mut found = may_stop(situation, row, Disruption::Restart, is_demoted_first);
-    // A restart in place is the best that such an installation allows, and the plan shows its downtime.
-    let is_in_place = || situation.is_sole_primary(&row.pod) && restart.keeps_primary(situation, &row.pod).is_some();
-    found.retain(|one| one.rule != Rule::Primary || !is_in_place());
+
     found.extend(member::maintenance(situation, row).objections);
     if row.state != PodState::Ready && row.role.value().is_none() {
         found.extend(check_unresponsive(situation, row));

@@ -1,7 +1,7 @@
 //! Reasons to refuse a smaller StatefulSet: its controllers, its pods, and the roles and the disk space of the members that remain.
 
 use crate::analyze::facts::{PodState, Row, RowClaim};
-use crate::analyze::find_diverged;
+use crate::analyze::{find_diverged, is_for_primary};
 use crate::engine::Removal;
 use crate::model::{
     ClaimName, ClaimPolicy, Code, Finding, Known, Member, Needs, Objection, ObjectionKind, Overrides, Part, Pdb,
@@ -10,6 +10,7 @@ use crate::model::{
 use crate::phrase::{bytes, count, kubectl};
 use crate::planner::Situation;
 use crate::planner::objections::{check_autoscalers, check_not_deleting, check_required_reads, check_rollout};
+use crate::planner::promote::start_script;
 
 /// Refusals because of roles if only the first `replicas` ordinals remain.
 fn check_roles(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
@@ -27,6 +28,7 @@ fn check_roles(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
         objections.push(objection.hint(format!("`{}` shows what to do", situation.command("status", ""))));
     }
     objections.extend(members.check_not_diverged());
+    objections.extend(members.check_not_awaited());
     objections.extend(members.check_data_is_elsewhere());
     match primaries.as_slice() {
         [primary] => {
@@ -107,6 +109,21 @@ impl Members<'_, '_> {
                 .about(row.pod.clone())
         });
         remaining.chain(removed).collect()
+    }
+
+    /// Start scripts often wait for the first primary, or clone it, also after another member has got that role.
+    fn check_not_awaited(&self) -> Option<Objection> {
+        let (situation, set) = (self.situation, self.situation.workload);
+        let first = set.pod_name(set.first_ordinal);
+        let is_former_primary =
+            !self.remains(&first) && !situation.is_primary(&first) && situation.topology.has_manual_roles();
+        let mut others = situation
+            .statefulsets()
+            .filter(|other| other.meta.uid != set.meta.uid && other.replicas > 0 && is_for_primary(set, other));
+        let (other, script) =
+            others.find_map(|other| Some((other, start_script(situation, other)?))).filter(|_| is_former_primary)?;
+        let measured = format!("the pods of {} may wait for {first} when they start: {script}", other.display());
+        Some(Rule::Seeds.unknown(measured).hint(format!("keep {first}, or first take its name out of that script")))
     }
 
     fn check_not_diverged(&self) -> Vec<Objection> {

@@ -5,8 +5,8 @@ use jiff::Timestamp;
 use super::down::{claim_deletion_note, delete_claim_step, remaining_claims_kept};
 use super::objections::scale_down_objections;
 use crate::analyze::facts::{OrphanedClaim, Rollout};
-use crate::analyze::{is_primary_label, is_replica_label};
-use crate::engine::{Addition, AdditionRequest, OldVolume, Rebuild};
+use crate::analyze::{is_for_primary, is_primary_label, is_replica_label};
+use crate::engine::{Addition, AdditionRequest, FollowEmpty, OldVolume, Rebuild};
 use crate::model::{Code, Known, Objection, ObjectionKind, Overrides, PodName, Role, Rule, Severity, Verdict};
 use crate::phrase::list;
 use crate::plan::{
@@ -95,18 +95,27 @@ fn fill(
     addition: &mut Addition,
     notes: &mut Vec<String>,
 ) -> bool {
-    let Rebuild { objection: None, before, clone: Some(clone), after, note, .. } =
-        helper::plan_fill(situation, &member.name)
-    else {
-        return false;
+    let (before, clone, after, note) = match helper::plan_fill(situation, &member.name) {
+        Rebuild { objection: None, before, clone: clone @ Some(_), after, note, .. } => (before, clone, after, note),
+        // A replica that resyncs over the network is attached once it runs, by these steps or by its failover manager.
+        Rebuild { objection: None, resynced_when: Some(_), after, .. }
+            if situation.engine.copies.follow_empty == FollowEmpty::Primary =>
+        {
+            (Vec::new(), None, if situation.topology.has_manual_roles() { after } else { Vec::new() }, None)
+        }
+        _ => return false,
     };
     let container = situation.server_container().unwrap_or_default();
-    let steps = helper::steps((&member.name, &container), (HelperVolumes::First, None), &clone);
+    let steps =
+        clone.iter().flat_map(|clone| helper::steps((&member.name, &container), (HelperVolumes::First, None), clone));
     let ready = Check::Set(SetHas::ReadyPods(situation.workload.replicas + member.added_before + 1));
     addition.objections.retain(|one| one.rule != Rule::SelfJoin);
     notes.extend(note);
     addition.before.extend(before.into_iter().chain(steps));
-    addition.after.extend(helper::once([ready].into_iter().chain(clone.rejoined_when), after));
+    addition.after.extend(helper::once(
+        [ready].into_iter().chain(clone.into_iter().flat_map(|clone| clone.rejoined_when)),
+        after,
+    ));
     true
 }
 
@@ -195,9 +204,10 @@ fn check_template_role(situation: &Situation<'_>, is_filled: bool) -> Option<Obj
     let has_label =
         |is_role: fn(&str, &str) -> bool| set.template.labels.iter().any(|(key, value)| is_role(key, value));
     let is_one_of_several = situation.statefulsets().count() > 1;
-    let is_for_replicas = has_label(is_replica_label);
-    let is_for_primary = has_label(is_primary_label) || (is_one_of_several && !is_for_replicas);
-    let risk = (is_for_primary && situation.topology.has_manual_roles())
+    let is_for_replicas = has_label(is_replica_label)
+        || situation.statefulsets().any(|other| other.meta.uid != set.meta.uid && is_for_primary(other, set));
+    let makes_primary = has_label(is_primary_label) || (is_one_of_several && !is_for_replicas);
+    let risk = (makes_primary && situation.topology.has_manual_roles())
         .then_some("may start a second primary")
         .or_else(|| situation.engine.addition.risk.filter(|_| !is_for_replicas && !is_filled))?;
     let measured = format!("the template of {} {risk}", set.display());

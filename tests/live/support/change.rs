@@ -99,6 +99,21 @@ impl Running {
         self.answer(&word);
     }
 
+    /// Confirms the plan again whenever it has changed during the question, as with a container that crashes. Returns at the end of the command.
+    pub(crate) fn confirm_changed_plans(&mut self) {
+        let mut confirmed = 1;
+        eventually("the end of a change", || {
+            let output = self.output();
+            let questions: Vec<_> = output.match_indices(" to confirm this").collect();
+            if let Some((at, _)) = questions.get(confirmed).filter(|_| output.contains("the cluster changed since")) {
+                println!("  the plan has changed, and is confirmed again");
+                self.answer(output[..*at].rsplit(' ').next().unwrap_or_default());
+                confirmed += 1;
+            }
+            self.child.try_wait().expect("a child").map(drop).ok_or(output)
+        });
+    }
+
     /// Types a line and Enter.
     pub(crate) fn answer(&mut self, line: &str) {
         let keyboard = self.child.stdin.as_mut().expect("a terminal");

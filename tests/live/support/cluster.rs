@@ -27,6 +27,12 @@ fn script(arguments: &[&str]) -> String {
     run(&script, &arguments).ok()
 }
 
+/// Builds an image that the clusters do not have from their start, and loads it.
+pub(crate) fn load_image(image: &str) {
+    script(&["image", "build", image]);
+    script(&["image", "load", image]);
+}
+
 /// Labels an object, so that a later run can delete it if this one is killed.
 pub(super) fn mark(kind: &str, name: &str) {
     run("kubectl", &["label", kind, name, &format!("{RUN_LABEL}={}", std::process::id())]).ok();

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use super::{
-    BackgroundLoops, CommandResult, Namespace, Node, Running, codes, command, eventually, find_split_brain, log,
-    print_screen, proves, rows, run, spawn, workload,
+    BackgroundLoops, CommandResult, Namespace, Node, Running, codes, command, eventually, find_split_brain, finding,
+    log, print_screen, proves, rows, run, short, spawn, workload,
 };
 use crate::failover::{freeze, thaw};
 
@@ -25,12 +25,22 @@ pub(crate) struct Engine {
     server: &'static str,
     /// Runs on the primary once.
     setup: &'static str,
+    /// Damages a file that the server needs at its start.
+    damage: &'static str,
     /// Reads statements from its standard input; takes `-h HOST`.
     client: &'static str,
     /// Writes `$n`, and returns it.
     write: &'static str,
     /// Returns all numbers.
     read: &'static str,
+    /// Whether clients only know the name of the first member. Otherwise the Service `SET-rw` selects the primary.
+    is_by_name: bool,
+}
+
+impl Engine {
+    pub(crate) fn by_name(self) -> Self {
+        Self { is_by_name: true, ..self }
+    }
 }
 
 pub(crate) const POSTGRES: Engine = Engine {
@@ -39,9 +49,11 @@ pub(crate) const POSTGRES: Engine = Engine {
     image: "library/postgres:17",
     server: "postgres",
     setup: "psql -U postgres -c 'CREATE TABLE written (n bigint)'",
+    damage: "cd $PGDATA/global && rm pg_control && echo damaged >pg_control",
     client: "env PGPASSWORD=not-a-secret psql -U postgres -XAtq",
     write: "INSERT INTO written VALUES ($n) RETURNING n;",
     read: "SELECT n FROM written;",
+    is_by_name: false,
 };
 
 pub(crate) const REDIS: Engine = Engine {
@@ -50,9 +62,11 @@ pub(crate) const REDIS: Engine = Engine {
     image: "library/redis:7",
     server: "redis-server",
     setup: "true",
+    damage: "echo damaged >appendonlydir/appendonly.aof.manifest",
     client: "env REDISCLI_AUTH=not-a-secret redis-cli",
     write: r#"EVAL \"redis.call('SADD', KEYS[1], ARGV[1]) return ARGV[1]\" 1 written $n"#,
     read: "SMEMBERS written",
+    is_by_name: false,
 };
 
 pub(crate) const MARIADB: Engine = Engine {
@@ -62,9 +76,11 @@ pub(crate) const MARIADB: Engine = Engine {
     server: "mariadbd",
     setup: "MYSQL_PWD=not-a-secret mysql -u root -e \"CREATE DATABASE shop; CREATE TABLE shop.written (n BIGINT PRIMARY KEY); \
             CREATE USER app@'%' IDENTIFIED BY 'app'; GRANT ALL ON shop.* TO app@'%'\"",
+    damage: "cd /var/lib/mysql && rm ibdata1 && echo damaged >ibdata1",
     client: "env MYSQL_PWD=app mysql -u app -BN -D shop",
     write: "INSERT INTO written VALUES ($n); SELECT $n;",
     read: "SELECT n FROM written;",
+    is_by_name: false,
 };
 
 pub(crate) const MYSQL: Engine =
@@ -84,6 +100,7 @@ pub(crate) struct Database {
     engine: Engine,
     /// Replication is asynchronous, so each failover may lose the last write.
     failovers: Cell<usize>,
+    has_write_service: bool,
 }
 
 impl Database {
@@ -104,25 +121,44 @@ impl Database {
 
     /// Like [`Self::start`], with another way to create the objects.
     pub(crate) fn install(engine: Engine, test: &str, create: impl FnOnce(&Namespace)) -> Self {
-        let Engine { name, set, image, setup, .. } = engine;
-        let database = Self { namespace: Namespace::new(&format!("{set}-{test}")), engine, failovers: Cell::new(0) };
-        create(&database.namespace);
+        let Engine { name, set, setup, .. } = engine;
+        let namespace = Namespace::new(&format!("{set}-{test}"));
+        create(&namespace);
+        let has_write_service =
+            !engine.is_by_name && namespace.kubectl(&["get", "services"]).ok().contains(&format!("{set}-rw"));
+        let database = Self { namespace, engine, has_write_service, failovers: Cell::new(0) };
         database.wait_for_primary();
         // Away from the first primary, whose node may fail.
-        let node = database.namespace.field(&format!("pod/{set}-2"), "{.spec.nodeName}");
-        let placement = format!(r#"--overrides={{"spec":{{"nodeName":"{node}"}}}}"#);
-        database.kubectl(&format!("run client --image=docker.io/{image} {placement} --command -- sleep infinity"));
+        database.create_client(2);
         database.namespace.exec_in(&format!("{set}-0"), name, &["sh", "-c", setup]).ok();
         database.kubectl("wait pod/client --for=condition=Ready");
         database.start_client();
         database
     }
 
+    /// Creates the pod of the client beside a member, with its image.
+    fn create_client(&self, ordinal: u32) {
+        let member = format!("pod/{}", self.pod(ordinal));
+        let [node, image] =
+            ["{.spec.nodeName}", "{.spec.containers[0].image}"].map(|path| self.namespace.field(&member, path));
+        let placement = format!(r#"--overrides={{"spec":{{"nodeName":"{node}"}}}}"#);
+        self.kubectl(&format!("run client --image={image} {placement} --command -- sleep infinity"));
+    }
+
+    /// Starts a new client beside a member. Only its writes are checked from now on.
+    pub(crate) fn move_client_to(&self, ordinal: u32) {
+        self.kubectl("delete pod client --grace-period=1");
+        self.create_client(ordinal);
+        self.kubectl("wait pod/client --for=condition=Ready");
+        self.start_client();
+    }
+
     /// Starts to write to every member.
     pub(crate) fn start_client(&self) {
-        let Engine { set, client, write, .. } = self.engine;
+        let Engine { set, client, write, is_by_name, .. } = self.engine;
+        let ordinals = if is_by_name { "0" } else { "{0,1,2}" };
         self.client().begin(&format!(
-            "for pod in {set}-{{0,1,2}}; do n=${{EPOCHREALTIME/./}}; \
+            "for pod in {set}-{ordinals}; do n=${{EPOCHREALTIME/./}}; \
              if [ \"$(timeout 2 {client} -h $pod.{set} <<<\"{write}\")\" = $n ]; \
              then echo $n >>/tmp/acknowledged; echo $pod 0; else echo $pod 1; fi >>/tmp/seen; done; read -t 1.2 -u 8"
         ));
@@ -205,12 +241,55 @@ impl Database {
         assert!(codes(&self.report()).contains(&"unfinished-run"), "{line} was not killed at {step}");
     }
 
+    /// Kills a command at its first step, and each `resume` at the step after that of the last kill.
+    pub(crate) fn kill_at_every_step(&self, first: &str) {
+        let (mut line, mut last) = (first, 0);
+        loop {
+            self.interrupt(line, "-KILL", |progress| {
+                let step = progress.split('/').next().and_then(|step| step.parse().ok()).unwrap_or(0);
+                (step > last).then(|| last = step).is_some()
+            });
+            let report = self.report();
+            if !codes(&report).contains(&"unfinished-run") {
+                return proves(format!("killed at {last} steps"));
+            }
+            assert!(!short(&report).contains("stopped at step"), "{}", short(&report));
+            // Until the failed primary is stopped, a failover starts again.
+            let is_outdated =
+                finding(&report, "unfinished-run")["next"].as_str().is_some_and(|next| next.contains("undo"));
+            if is_outdated {
+                self.run("undo SET");
+            }
+            line = if is_outdated { first } else { "resume SET" };
+        }
+    }
+
+    /// Types the `rebuild` that a screen has printed, and then the `cleanup` that this prints.
+    #[track_caller]
+    pub(crate) fn rebuild_as_printed(&self, screen: &str) {
+        let (rebuild, _) =
+            self.type_command(&self.printed(screen, "rebuild").unwrap_or_else(|| panic!("no rebuild: {screen}")));
+        assert_eq!(rebuild.code, 0, "{rebuild:?}");
+        let (cleanup, _) = self.type_command(&self.printed(&rebuild.stderr, "cleanup").expect("a cleanup"));
+        assert_eq!(cleanup.code, 0, "{cleanup:?}");
+        proves("rebuild and cleanup, as printed");
+    }
+
     /// Keeps a member unresponsive until `failover` returns.
     pub(crate) fn with_unresponsive(&self, pod: &str, failover: impl FnOnce()) {
         let frozen = freeze(&self.namespace, pod, |name, _| name == self.engine.server);
         self.failovers.set(self.failovers.get() + 1);
         failover();
         thaw(&frozen);
+    }
+
+    /// Kills the server of a member, which then fails at every start.
+    pub(crate) fn damage(&self, pod: &str) {
+        self.sh(pod, self.engine.damage);
+        self.failovers.set(self.failovers.get() + 1);
+        for process in freeze(&self.namespace, pod, |name, _| name == self.engine.server) {
+            run("kill", &["-KILL", &process]);
+        }
     }
 
     /// The node of the first member. Its failure may lose the last write.
@@ -269,6 +348,7 @@ impl Database {
         let mut running = Running::at_terminal(&self.namespace, &[&self.expand(line)]);
         running.confirm();
         let confirmed = Instant::now();
+        running.confirm_changed_plans();
         (running.end(), confirmed.elapsed())
     }
 
@@ -315,7 +395,7 @@ impl Database {
                 && rows(report).iter().filter(replicates).count() == 2
         });
         let leftovers = ["unfinished-run", "run-leftover", "member-fenced"];
-        assert!(!codes(&report).iter().any(|code| leftovers.contains(code)), "{}", super::short(&report));
+        assert!(!codes(&report).iter().any(|code| leftovers.contains(code)), "{}", short(&report));
         report["head"]["primaries"]["value"][0].as_str().expect("a primary").to_owned()
     }
 
@@ -326,7 +406,9 @@ impl Database {
         let Engine { set, client, read, .. } = self.engine;
         let primary = self.wait_for_primary();
         let selector = "{.spec.selector['statefulset.kubernetes.io/pod-name']}";
-        assert_eq!(self.namespace.field(&format!("service/{set}-rw"), selector), primary, "{after}");
+        if self.has_write_service {
+            assert_eq!(self.namespace.field(&format!("service/{set}-rw"), selector), primary, "{after}");
+        }
         self.client().until_written(1);
         assert_eq!(find_split_brain(&self.client().seen()), None, "{after}");
         let acknowledged = self.client().acknowledged();

@@ -26,7 +26,7 @@ pub(crate) use api::{field, volume_state};
 pub(crate) use background::{BackgroundLoops, find_split_brain};
 pub(crate) use cases::{Case, FAULTS, cases};
 pub(crate) use change::Running;
-pub(crate) use cluster::{ClusterObject, Node, enable_snapshots, network_volumes};
+pub(crate) use cluster::{ClusterObject, Node, enable_snapshots, load_image, network_volumes};
 pub(crate) use database::{Database, Engine, MARIADB, MYSQL, POSTGRES, REDIS, VALKEY};
 pub(crate) use faulty_client::FaultyClient;
 pub(crate) use proxy::{Fault, KubectlProxy, Proxy};

@@ -152,3 +152,10 @@ sentinel-disconnected:
     Pod/cache-redis-master-0: null
   answers:
     "flags\nmaster\n": "flags\ns_down,master\n"
+
+sentinel-stale:
+  case: redis-two-sets-two-masters
+  objects:
+    Pod/cache-redis-master-0: null
+  answers:
+    "== sentinels mymaster\n": "== sentinels mymaster\nname\nold\nip\n10.9.0.1\nport\n26379\nflags\ns_down,sentinel\n"

@@ -19,6 +19,7 @@ pub(super) fn named(name: &str) -> Scene {
         "stuck-rollout" => stuck_rollout(),
         "fenced" => fenced(),
         "two-statefulsets" => crate::databases::two_sets(),
+        "two-statefulsets-of-a-chart" => crate::routes::without_write_service(crate::databases::two_sets()),
         "etcd" => etcd(),
         "hooks" => hooks(),
         _ => panic!("there is no scene {name}"),

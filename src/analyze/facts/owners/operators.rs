@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::analyze::facts::Owner;
-use crate::model::{Meta, Pod};
+use crate::model::{Meta, Pod, is_name};
 use crate::phrase::kubectl;
 
 struct Operator {
@@ -17,13 +17,20 @@ struct Operator {
     instead: &'static str,
     /// Whether it refuses to scale down.
     only_grows: bool,
-    /// How to switch the primary over, if the operator chooses it.
+    /// How to switch the primary over, if the operator chooses it: from its documentation, or else from its source. The planner fills in
+    /// `{primary}`, `{candidate}`, its `{ordinal}` and its StatefulSet as `{instance}`.
     switch: Option<&'static str>,
     /// How to make it restart the members, from its documentation; `{}` is the custom resource.
     restart: &'static str,
     /// The field for the volumes, from its documentation.
     volumes: &'static str,
 }
+
+const PGO_SWITCHOVER: &str = concat!(
+    r#"`kubectl patch postgrescluster {name} -n {namespace} --type merge -p '{"spec":{"patroni":{"switchover":{"enabled":true,"#,
+    r#""targetInstance":"{instance}"}}}}' && kubectl annotate postgrescluster {name} -n {namespace} --overwrite "#,
+    r#"postgres-operator.crunchydata.com/trigger-switchover="$(date)"`"#,
+);
 
 const OPERATORS: &[Operator] = &[
     Operator {
@@ -33,7 +40,9 @@ const OPERATORS: &[Operator] = &[
         labels: Some(("application=spilo", "cluster-name")),
         instead: "numberOfInstances of {}",
         only_grows: false,
-        switch: Some("run `patronictl switchover` in one of its pods"),
+        switch: Some(
+            "`kubectl exec {primary} -n {namespace} -c postgres -- patronictl switchover --candidate {candidate} --force`",
+        ),
         restart: "change an annotation in spec.podAnnotations of {}",
     },
     Operator {
@@ -44,7 +53,7 @@ const OPERATORS: &[Operator] = &[
         // Each member has its own StatefulSet.
         instead: "replicas of its instance set in {}",
         only_grows: false,
-        switch: Some("run `patronictl switchover` in container database"),
+        switch: Some(PGO_SWITCHOVER),
         restart: "change an annotation in spec.metadata.annotations of {}",
     },
     Operator {
@@ -74,7 +83,9 @@ const OPERATORS: &[Operator] = &[
         labels: Some(("mysql.oracle.com/cluster", "mysql.oracle.com/cluster")),
         instead: "spec.instances of {}",
         only_grows: false,
-        switch: Some("run `cluster.setPrimaryInstance()` in MySQL Shell"),
+        switch: Some(
+            "the operator has no switchover, and follows the group: `kubectl exec {candidate} -n {namespace} -c mysql -- mysql -ulocalroot -e 'SELECT group_replication_set_as_primary(@@server_uuid)'`",
+        ),
         restart: "change an annotation in spec.podAnnotations of {}",
     },
     Operator {
@@ -84,7 +95,9 @@ const OPERATORS: &[Operator] = &[
         labels: Some(("app.kubernetes.io/created-by=moco", "app.kubernetes.io/instance")),
         instead: "spec.replicas of {}",
         only_grows: true,
-        switch: Some("annotate the primary's pod with moco.cybozu.com/demote=true"),
+        switch: Some(
+            "MOCO chooses the candidate: `kubectl annotate pod {primary} -n {namespace} --overwrite moco.cybozu.com/demote=true`",
+        ),
         restart: "change an annotation in spec.podTemplate of {}",
     },
     Operator {
@@ -94,8 +107,70 @@ const OPERATORS: &[Operator] = &[
         labels: None,
         instead: "spec.replicas of {}",
         only_grows: false,
-        switch: Some("change spec.replication.primary.podIndex of the MariaDB resource"),
+        switch: Some(
+            r#"`kubectl patch mariadb {name} -n {namespace} --type merge -p '{"spec":{"replication":{"primary":{"podIndex":{ordinal}}}}}'`; with Galera, write galera for replication"#,
+        ),
         restart: "change an annotation in spec.podMetadata of {}",
+    },
+    Operator {
+        title: "Kubegres",
+        volumes: "spec.database.size",
+        resource: ("kubegres.reactive-tech.io", "Kubegres"),
+        labels: None,
+        instead: "spec.replicas of {}",
+        only_grows: false,
+        switch: Some(
+            r#"it has only a failover, which deletes {primary} without waiting for its replicas: stop the writers, then run `kubectl patch kubegres {name} -n {namespace} --type merge -p '{"spec":{"failover":{"promotePod":"{candidate}"}}}'`"#,
+        ),
+        restart: "it documents no restart: delete the pods of {} one at a time",
+    },
+    Operator {
+        title: "Percona Operator for MySQL",
+        volumes: "spec.mysql.volumeSpec",
+        resource: ("ps.percona.com", "PerconaServerMySQL"),
+        labels: None,
+        instead: "spec.mysql.size of {}",
+        only_grows: false,
+        switch: Some(
+            "it documents no switchover; it chooses another primary after `kubectl delete pod {primary} -n {namespace}`",
+        ),
+        restart: "run `kubectl rollout restart` on the StatefulSet of {}",
+    },
+    Operator {
+        title: "Percona XtraDB Cluster operator",
+        volumes: "spec.pxc.volumeSpec",
+        resource: ("pxc.percona.com", "PerconaXtraDBCluster"),
+        labels: None,
+        instead: "spec.pxc.size of {}",
+        only_grows: false,
+        switch: Some(
+            "it has no switchover: its proxy writes to the first member, unless that has `SET GLOBAL pxc_maint_mode = 'MAINTENANCE'`",
+        ),
+        restart: "it documents no restart: delete the pods of {} one at a time",
+    },
+    Operator {
+        title: "OpsTree Redis operator",
+        volumes: "spec.storage",
+        resource: ("redis.redis.opstreelabs.in", "RedisReplication"),
+        labels: None,
+        instead: "spec.clusterSize of {}",
+        only_grows: false,
+        switch: Some(
+            "it has no switchover; if a RedisSentinel monitors {name}, run `SENTINEL FAILOVER` there, which can lose the last writes",
+        ),
+        restart: "it documents no restart: delete the pods of {} one at a time",
+    },
+    Operator {
+        title: "OpsTree Redis operator",
+        volumes: "spec.storage",
+        resource: ("redis.redis.opstreelabs.in", "RedisCluster"),
+        labels: None,
+        instead: "spec.clusterSize of {}",
+        only_grows: false,
+        switch: Some(
+            "it has no switchover, and follows the cluster: `kubectl exec {candidate} -n {namespace} -- redis-cli CLUSTER FAILOVER`",
+        ),
+        restart: "it documents no restart: delete the pods of {} one at a time",
     },
     Operator {
         title: "RabbitMQ cluster operator",
@@ -189,7 +264,9 @@ impl Operator {
             volumes: resource.as_ref().map(|resource| format!("{} of {resource}", self.volumes)),
             instead: resource.map(|resource| self.instead.replace("{}", &resource)),
             only_grows: self.only_grows,
-            switch: self.switch.map(str::to_owned),
+            switch: self
+                .switch
+                .map(|how| how.replace("{name}", name.filter(|name| is_name(name)).map_or("NAME", String::as_str))),
             reverts: true,
             is_gitops: false,
         }

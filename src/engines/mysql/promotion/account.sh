@@ -1,7 +1,7 @@
 # Returns the replication user and password of this replica, hex-encoded.
-if [ "$family" = mariadb ]; then
-  file=$(sql 'SELECT @@datadir;')/master.info
-  hex() { sed -n "$1p" "$file" | tr -d '\n' | od -An -v -tx1 | tr -d ' \n'; }
+file=$(sql 'SELECT @@datadir;')/master.info
+if [ "$family" = mariadb ] || [ -e "$file" ]; then
+  hex() { head -n "$1" "$file" | tail -n 1 | tr -d '\n' | od -An -v -tx1 | tr -d ' \n'; }
   name=$(hex 5)
   password=$(hex 6)
   ok "$name $password"

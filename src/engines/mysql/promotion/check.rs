@@ -10,7 +10,7 @@ use crate::engines::mysql::history::Gtids;
 use crate::engines::mysql::probed_pod::{ProbedPods, source};
 use crate::engines::mysql::server::Server;
 use crate::engines::mysql::{group, semi_sync, topology};
-use crate::model::{Role, Verdict};
+use crate::model::{Known, Role, Verdict};
 
 /// The checks of a switchover, a failover and a repair.
 #[derive(Serialize, Deserialize)]
@@ -28,6 +28,22 @@ pub(in crate::engines::mysql) enum PromotionCheck {
         minimum: String,
     },
     AllTransactions,
+    /// Like `ReplicatesFrom`, where a template may leave replicas writable.
+    Follows {
+        primary: String,
+    },
+    HasSource,
+    HasNoSource,
+    Responds,
+
+    /// It has applied the binary log of `primary` to its end.
+    AtEndOf {
+        primary: String,
+    },
+    /// It receives nothing, and has applied all that it has received: up to this file and offset.
+    StoppedAt {
+        position: String,
+    },
     FullyReplicated {
         primary: String,
     },
@@ -46,7 +62,26 @@ impl Condition for PromotionCheck {
             Self::Primary => is_primary(pod, server, all),
             Self::Fenced => is_fenced(pod, server),
             Self::FencedForAll => is_fenced_for_all(pod, server),
-            Self::ReplicatesFrom { primary } => replicates_from(pod, server, primary, all),
+            Self::ReplicatesFrom { primary } if server.is_writable => {
+                Verdict::broken(format!("{pod} is writable, although {primary} is the primary"))
+            }
+            Self::ReplicatesFrom { primary } | Self::Follows { primary } => replicates_from(pod, server, primary, all),
+            Self::HasSource if server.channels.is_empty() => {
+                Verdict::broken(format!("the data of {pod} is that of a primary"))
+            }
+            Self::HasSource | Self::Responds => Verdict::Holds,
+            Self::HasNoSource => holds_if(server.channels.is_empty(), || format!("{pod} is a replica")),
+            Self::AtEndOf { primary } => all.judge(primary, |_, source| {
+                let lag = server.channels.first().map(|channel| topology::lag_bytes(source, channel));
+                holds_if(lag == Some(Known::Value(0)), || format!("{pod} is catching up"))
+            }),
+            Self::StoppedAt { position } => match server.channels.first().and_then(super::exchange::final_position) {
+                Some(found) if found == *position => Verdict::Holds,
+                Some(found) => {
+                    Verdict::broken(format!("{pod} has moved on to {found}: undo, and start a new failover"))
+                }
+                None => Verdict::not_yet(format!("{pod} still receives or applies transactions")),
+            },
             Self::ReadyToPromote { from, minimum } => ready_to_promote(pod, server, from, minimum, all),
             Self::AllTransactions => has_all_transactions(pod, None, server, all),
             Self::FullyReplicated { primary } => has_no_unreplicated_transactions(pod, server, primary, all),
@@ -90,9 +125,6 @@ fn is_fenced_for_all(pod: &str, server: &Server) -> Verdict {
 
 /// Whether the replica receives and applies transactions of the new primary.
 fn replicates_from(pod: &str, server: &Server, primary: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
-    if server.is_writable {
-        return Verdict::broken(format!("{pod} is writable, although {primary} is the primary"));
-    }
     let from = |channel| source(probed_pods, channel).is_some_and(|source| source.name() == primary);
     match server.channels.iter().find(|channel| from(*channel)) {
         None => Verdict::not_yet(format!("{pod} does not replicate from {primary} yet")),

@@ -1,8 +1,8 @@
 # Returns the replication credentials and connection options of this replica: `NAME=VALUE ...`, with texts in hexadecimal.
-if [ "$family" = mariadb ]; then
-  file=$(sql 'SELECT @@datadir;')/master.info
+file=$(sql 'SELECT @@datadir;')/master.info
+if [ "$family" = mariadb ] || [ -e "$file" ]; then
   if [ ! -r "$file" ]; then failed "no replication credentials in $file"; fi
-  line() { sed -n "$1p" "$file"; }
+  line() { head -n "$1" "$file" | tail -n 1; }
   hex() { line "$1" | tr -d '\n' | od -An -v -tx1 | tr -d ' \n'; }
   fields="USER=$(hex 5) PASSWORD=$(hex 6) CONNECT_RETRY=$(line 8) SSL=$(line 9) SSL_CA=$(hex 10) SSL_CAPATH=$(hex 11) SSL_CERT=$(hex 12)"
   fields="$fields SSL_CIPHER=$(hex 13) SSL_KEY=$(hex 14) SSL_VERIFY_SERVER_CERT=$(line 15) HEARTBEAT_PERIOD=$(line 16)"

@@ -1,4 +1,4 @@
 # Deletes the credentials that `save-credentials.sh` saved.
 file=$(credentials_file)
-rm -f "$file"
+rm -f "$file" "${file%-*}-start"
 ok

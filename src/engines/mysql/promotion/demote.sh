@@ -6,7 +6,7 @@ shift 2
 if [ -z "$received" ]; then failed "no replication credentials received"; fi
 require_received 'A-Za-z0-9_=. '
 # The server quotes the texts.
-options="''"
+options="''" start=$gtid
 for field in $received; do
   name=${field%%=*} value=${field#*=}
   case $name:$value in
@@ -14,14 +14,19 @@ for field in $received; do
     USER:* | PASSWORD:* | SSL_CA:?* | SSL_CAPATH:?* | SSL_CERT:?* | SSL_CIPHER:?* | SSL_KEY:?* | PUBLIC_KEY_PATH:?*)
       options="$options, ', ${option_prefix}_$name = ', QUOTE(UNHEX('$value'))" ;;
     *:) ;;
+    LOG_FILE:*) start=$(sql "SELECT CONCAT('${option_prefix}_LOG_POS = 4, ${option_prefix}_LOG_FILE = ', QUOTE(UNHEX('$value')));") ;;
     CONNECT_RETRY:* | RETRY_COUNT:* | HEARTBEAT_PERIOD:* | SSL:* | SSL_VERIFY_SERVER_CERT:*) options="$options, ', ${option_prefix}_$name = $value'" ;;
-    GET_PUBLIC_KEY:*) options="$options, ', GET_SOURCE_PUBLIC_KEY = $value'" ;;
+    GET_PUBLIC_KEY:*) options="$options, ', $public_key = $value'" ;;
     *) failed "$name is not a replication option" ;;
   esac
 done
 options=$(sql "SELECT CONCAT($options);")
-# An earlier attempt may have started replication.
-sql "$stop_replica;"
+# An earlier attempt may have started replication, and must not be repeated from the same position.
+if [ "$start" != "$gtid" ] || [ -e "$(sql 'SELECT @@datadir;')/.kubectl-stateful-position" ]; then
+  file=$(replica_status Relay_ _Log_File)
+  if [ -n "$file" ]; then sql "$start_replica;" && ok; fi
+fi
+sql "$stop_replica; $reset_replica;"
 # A clone has no history in its binary log. Without that of the primary, it would look as if it had skipped its own transactions.
 cloned=$(sql 'SELECT @@datadir;')/.kubectl-stateful-cloned
 if [ -e "$cloned" ]; then
@@ -30,11 +35,15 @@ if [ -e "$cloned" ]; then
   if [ -n "$state" ] && [ "$has_binlog" = 1 ]; then sql "RESET MASTER; SET GLOBAL gtid_binlog_state = '$state';"; fi
   rm -f "$cloned"
 fi
-# MariaDB continues after its own last transaction.
-if [ "$family" = mariadb ]; then sql "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos;"; fi
+position=${cloned%-*}-position
+if [ -e "$position" ]; then
+  read -r file offset <"$position"
+  start="${option_prefix}_LOG_FILE = '$file', ${option_prefix}_LOG_POS = $offset"
+fi
+if [ "$family" = mariadb ]; then continue_after_last_gtid; fi
 set_variables "$@"
 # QUOTE escapes with backslashes, which a mode can disable.
-sql "SET SESSION sql_mode = ''; $change_source = '$host', $port = $source_port$options, $gtid;"
+sql "SET SESSION sql_mode = ''; $change_source ${option_prefix}_HOST = '$host', $port = $source_port$options, $start;"
 # The applier must not inherit the read-only default of `fence.sh`.
 is_fenced=$(has_read_only_default)
 if [ -n "$is_fenced" ]; then
@@ -45,5 +54,5 @@ else
 fi
 # May exist after an interrupted failover.
 file=$(credentials_file)
-rm -f "$file"
+rm -f "$file" "$position"
 ok

@@ -36,9 +36,7 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
 }
 
 /// GTIDs are required everywhere: a position in the old primary's binary log is not valid in the binary log of another server.
-pub(in crate::engines::mysql) fn check_gtids<'c>(
-    members: impl Iterator<Item = (&'c MemberServer, &'c Server)> + Clone,
-) -> Vec<Objection> {
+pub(super) fn check_gtids<'c>(members: impl Iterator<Item = (&'c MemberServer, &'c Server)> + Clone) -> Vec<Objection> {
     let rule = "a replica can change its source only with GTIDs";
     let without_gtids = members.clone().filter(|(_, server)| server.executed_gtids().is_none());
     let by_position = members.filter(|(_, server)| server.channels.iter().any(|channel| !channel.by_gtid));
@@ -60,7 +58,7 @@ pub(super) fn source_of(probed_pods: &ProbedPods<'_>, channel: &Channel) -> Stri
 }
 
 /// The primary must be the only source of every replica, and replication must be running.
-fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
+pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
     let mut objections = Vec::new();
     for (member, server) in switchover.replicas() {
         let name = &member.pod.name;
@@ -97,7 +95,7 @@ fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
                 );
             }
         }
-        if server.is_writable {
+        if server.is_writable && switchover.request.exchange.is_none() {
             let measured = format!("{name} is writable: read_only is off");
             objections.push(
                 Rule::TwoPrimaries
@@ -139,7 +137,7 @@ pub(super) fn check_filters(member: &MemberServer, server: &Server) -> Option<Ob
 }
 
 /// Events are disabled on replicas, and stay so after a promotion.
-fn check_events(switchover: &Switchover<'_>) -> Option<Objection> {
+pub(super) fn check_events(switchover: &Switchover<'_>) -> Option<Objection> {
     let (from, to) = (&switchover.from.pod.name, &switchover.request.candidate.pod.name);
     let measured = format!("{from} has scheduled events: {}", switchover.primary.events.as_ref()?);
     let objection =
@@ -156,8 +154,7 @@ pub(super) fn check_promotable(
     let name = &request.candidate.pod.name;
     let mut objections = Vec::from_iter(check_filters(&request.candidate, candidate));
     objections.extend(check_dns_name(&request.candidate));
-    let logs_updates = candidate.is_on("log_replica_updates") || candidate.is_on("log_slave_updates");
-    if !candidate.is_on("log_bin") || !logs_updates {
+    if !candidate.logs_updates() {
         let measured = format!("{name} does not log received transactions (log_bin, log_replica_updates)");
         objections
             .push(Rule::Settings.permanent(measured).limit("the other members will replicate from its binary log"));

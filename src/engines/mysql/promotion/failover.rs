@@ -105,17 +105,20 @@ impl Failover<'_> {
 
     /// Every replica must replicate from the failed primary, or from one that does: an interrupted switchover leaves such a chain.
     /// Replicas must apply transactions and be read-only.
-    fn check_replication(&self) -> Vec<Objection> {
+    pub(super) fn check_replication(&self) -> Vec<Objection> {
         let (namespace, from) = (&self.request.workload.meta.namespace, self.failed_primary.pod.as_str());
         // The failed primary may have no pod.
         let is_direct = |channel: &Channel| {
-            eligibility::source_of(self.probed_pods, channel) == from || is_at(namespace, from, None, &channel.host)
+            let source = eligibility::source_of(self.probed_pods, channel);
+            // In an exchange, the planner has checked that another host is a Service of a member.
+            let is_service = self.request.exchange.is_some() && self.probed_pods.named(&source).is_none();
+            source == from || is_at(namespace, from, None, &channel.host) || is_service
         };
         let direct = self.members().filter(|(_, server)| server.channels.iter().any(is_direct));
         let mut objections = Vec::new();
         for (member, server) in self.members() {
             let name = &member.pod.name;
-            if server.is_writable {
+            if server.is_writable && self.request.exchange.is_none() {
                 objections.push(
                     Rule::TwoPrimaries
                         .permanent(format!("{name} is writable: read_only is off"))
@@ -161,7 +164,7 @@ impl Failover<'_> {
     }
 
     /// The candidate must have, or have received, all transactions that any member has.
-    fn check_most_advanced(&self) -> Vec<Objection> {
+    pub(super) fn check_most_advanced(&self) -> Vec<Objection> {
         let name = self.candidate_name();
         let candidate_gtids = self.candidate.received_and_executed_gtids();
         let others = self.siblings.iter().filter_map(|(member, server)| {

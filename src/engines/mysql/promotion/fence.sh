@@ -8,6 +8,8 @@ fi
 if [ "$family" = mariadb ]; then
   sql 'SET GLOBAL TRANSACTION READ ONLY;'
   end_earlier_sessions
+  # The next server on this data may not open its binary log, which alone knows the last transactions.
+  if [ -n "${is_exchange:-}" ]; then continue_after_last_gtid; fi
 else
   disconnect
 fi

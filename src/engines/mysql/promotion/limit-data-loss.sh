@@ -1,10 +1,14 @@
 # Runs in a helper pod, after `measure-data-loss.sh` has printed $measured. Fails if a failed primary has transactions that are not in $2.
-lost=$(printf '%s\n' "$measured" | sed -n 's/^lost *//p' | tr ',' '\n' | grep -c . || true)
-if [ "$lost" != 0 ]; then failed "more than --accept-loss would be lost (committed transactions: $lost)"; fi
+# shellcheck disable=SC2046 # several words
+set -- "$2" $(printf '%s\n' "$measured" | values_of lost | tr ',' ' ')
+if [ "$#" != 1 ]; then failed "more than --accept-loss would be lost (committed transactions: $(($# - 1)))"; fi
 # Only the last files were read. The first part of a GTID is its server or domain, the last one its highest number.
-printf '%s\n' "$measured" | sed -n 's/^before *//p' | tr ',' '\n' | awk -v known="$2" '
-  function origin(gtids) { return substr(gtids, 1, index(gtids, gtids ~ /:/ ? ":" : "-")) }
-  function last(gtids) { sub(/.*[-:]/, "", gtids); return gtids + 0 }
-  BEGIN { for (i = split(known, all, ","); i > 0; i--) if (last(all[i]) > has[origin(all[i])]) has[origin(all[i])] = last(all[i]) }
-  /./ && last($0) > has[origin($0)] { exit 1 }' || failed "the candidate is more than two binary log files behind"
+origin() { case $1 in *:*) echo "${1%%:*}" ;; *) echo "${1%%-*}" ;; esac; }
+for needed in $(printf '%s\n' "$measured" | values_of before | tr ',' ' '); do
+  has=0
+  for known in $(echo "$1" | tr ',' ' '); do
+    if [ "$(origin "$known")" = "$(origin "$needed")" ] && [ "${known##*[-:]}" -gt "$has" ]; then has=${known##*[-:]}; fi
+  done
+  if [ "${needed##*[-:]}" -gt "$has" ]; then failed "the candidate is more than two binary log files behind"; fi
+done
 report "lost committed transactions: 0"

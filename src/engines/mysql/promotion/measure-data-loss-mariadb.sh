@@ -8,7 +8,7 @@ for process in /proc/[0-9]*; do
   case "${cmdline%%
 *}" in
     mariadbd | */mariadbd | mysqld | */mysqld)
-      datadir_flag=$(printf '%s\n' "$cmdline" | sed -n 's/^--datadir=//p')
+      datadir_flag=$(printf '%s\n' "$cmdline" | values_of --datadir=)
       dir=${datadir_flag:-$dir}
       ;;
   esac
@@ -22,16 +22,23 @@ files=$(tail -n 2 "$1.index")
 # File names have no blanks: the server builds them from one word and a number.
 # shellcheck disable=SC2086
 log=$({ "$reader" --no-defaults --base64-output=decode-rows $files || echo '# unreadable'; } |
-  grep -E '^# unreadable|Gtid list|^#.*[0-9]+-[0-9]+-[0-9]')
+  shorten '^# unreadable|Gtid list|^#.*[0-9]+-[0-9]+-[0-9]')
 case $log in *'# unreadable'*) echo "the binary log cannot be read completely" >&2 && exit 1 ;; esac
-first=$(printf '%s\n' "$log" | sed -n '/Gtid list \[/,/\]/p' | sed '/\]/q' | tr -d '\n')
-case $first in *'Gtid list ['*) ;; *) echo "the binary log has no list of earlier GTIDs" >&2 && exit 1 ;; esac
-before=$(printf %s "$first" | sed 's/.*Gtid list \[\([^]]*\)\].*/\1/' | tr -d '# ')
-lost=$(printf '%s\n' "$log" | sed -n 's/^#.*end_log_pos.*[[:blank:]]GTID \([0-9]*-[0-9]*-[0-9]*\).*/\1/p' |
-  awk -F - -v known="$2" '
-    BEGIN {
-      n = split(known, all, ",")
-      for (i = 1; i <= n; i++) { split(all[i], one, "-"); last[one[1]] = one[3] }
-    }
-    !($1 in last) || $3 + 0 > last[$1] + 0')
-printf 'before %s\nlost %s\n' "$before" "$(printf %s "$lost" | tr '\n' ',')"
+case $log in *'Gtid list ['*) ;; *) echo "the binary log has no list of earlier GTIDs" >&2 && exit 1 ;; esac
+before=$(printf '%s\n' "$log" | {
+  list=
+  while IFS= read -r line; do
+    case $list$line in *'Gtid list ['*) list=$list$line ;; esac
+    case $list in *']'*) break ;; esac
+  done
+  list=${list#*'Gtid list ['}
+  printf %s "${list%%]*}" | tr -d '# '
+})
+known=",$2"
+lost=$(printf '%s\n' "$log" | while IFS= read -r line; do
+  case $line in '#'*end_log_pos*[[:blank:]]'GTID '[0-9]*-*-*) gtid=${line##*GTID } && gtid=${gtid%%[!0-9-]*} ;; *) continue ;; esac
+  # The last transaction of its domain that the candidate has.
+  case $known in *",${gtid%%-*}-"*) last=${known#*",${gtid%%-*}-"} && last=${last%%,*} ;; *) last=0 ;; esac
+  if [ "${gtid##*-}" -gt "${last##*-}" ]; then printf '%s,' "$gtid"; fi
+done)
+printf 'before %s\nlost %s\n' "$before" "${lost%,}"

@@ -8,7 +8,7 @@ for process in /proc/[0-9]*; do
   case "${cmdline%%
 *}" in
     mysqld | */mysqld)
-      datadir_flag=$(printf '%s\n' "$cmdline" | sed -n 's/^--datadir=//p')
+      datadir_flag=$(printf '%s\n' "$cmdline" | values_of --datadir=)
       dir=${datadir_flag:-$dir}
       ;;
   esac
@@ -16,9 +16,20 @@ done
 cd "$dir"
 files=$(tail -n 2 "$1.index")
 first=$(printf '%s\n' "$files" | head -n 1)
-before=$(mysqlbinlog --no-defaults "$first" | sed -n -e '/Previous-GTIDs/,/^# at /s/^# \([0-9a-f-]*:.*\)/\1/p' -e '/GTID_NEXT/q')
+before=$(mysqlbinlog --no-defaults "$first" | {
+  is_list=
+  while IFS= read -r line; do
+    case $is_list:$line in
+      :*Previous-GTIDs*) is_list=yes ;;
+      'yes:# at '* | *GTID_NEXT*) break ;;
+      'yes:# '[0-9a-f]*:*) printf %s "${line#??}" ;;
+    esac
+  done
+})
 # File names have no blanks: the server builds them from one word and a number.
 # shellcheck disable=SC2086
 log=$(mysqlbinlog --no-defaults --base64-output=decode-rows --exclude-gtids="$2" $files)
-lost=$(printf '%s\n' "$log" | sed -n "s/^SET @@SESSION.GTID_NEXT= *'\([0-9a-f].*\)'.*/\1/p")
-printf 'before %s\nlost %s\n' "$(printf %s "$before" | tr -d '\n')" "$(printf %s "$lost" | tr '\n' ',')"
+lost=$(printf '%s\n' "$log" | shorten GTID_NEXT | values_of 'SET @@SESSION.GTID_NEXT=' | while IFS=\' read -r _ gtid _; do
+  case $gtid in [0-9a-f]*) printf '%s,' "$gtid" ;; esac
+done)
+printf 'before %s\nlost %s\n' "$before" "${lost%,}"

@@ -16,6 +16,7 @@
 
 mod check;
 mod eligibility;
+mod exchange;
 mod failover;
 mod repair;
 mod semi_sync_settings;
@@ -29,7 +30,7 @@ use crate::engine::replication::{self, Replication};
 use crate::engine::{ProbeAnswers, Promotion, PromotionRequest, Redirect, SwitchoverPath};
 use crate::plan::Step;
 pub(super) use check::PromotionCheck;
-pub(super) use eligibility::check_gtids;
+pub(super) use exchange::why_primary_stays;
 pub(super) use failover::measure_data_loss;
 pub(super) use repair::repair;
 
@@ -48,12 +49,18 @@ impl Replication for Server {
         if switchover.primary.is_group_member() {
             return steps::group_switchover(switchover);
         }
+        if switchover.request.exchange.is_some() {
+            return exchange::switchover(switchover);
+        }
         let plan = if switchover.can_use_fast_path() { Switchover::fast_path } else { Switchover::safe_path };
         Promotion::unless_refused(eligibility::objections(switchover), || plan(switchover))
     }
 
     fn failover(failover: &Failover<'_>) -> Promotion {
-        let plan = || Promotion::unless_refused(failover.objections(), || failover.promotion());
+        let plan = || match failover.request.exchange {
+            Some(_) => exchange::failover(failover),
+            None => Promotion::unless_refused(failover.objections(), || failover.promotion()),
+        };
         failover.refuse_group_replication().unwrap_or_else(plan)
     }
 }
@@ -91,7 +98,7 @@ impl Switchover<'_> {
             before: vec![steps::test_connection(self)],
             fence: [steps::fence(self), steps::catch_up(self)]
                 .into_iter()
-                .chain(steps::enable_semi_sync(self))
+                .chain(steps::enable_semi_sync(self, &self.request.candidate))
                 .chain([steps::demote(self)])
                 .collect(),
             promote: vec![steps::promote(self)],

@@ -9,5 +9,5 @@ account=$(env_or_file MARIADB_REPLICATION_USER MYSQL_REPLICATION_USER)
 secret=$(env_or_file MARIADB_REPLICATION_PASSWORD MYSQL_REPLICATION_PASSWORD)
 if [ -z "$account" ] || [ -z "$secret" ]; then account=${user:-root} secret=$password; fi
 fields="USER=$(hex "$account") PASSWORD=$(hex "$secret")"
-if [ "$family" != mariadb ]; then fields="$fields GET_PUBLIC_KEY=1"; fi
+if [ "$set_global" = 'SET PERSIST' ]; then fields="$fields GET_PUBLIC_KEY=1"; fi
 ok "$fields"

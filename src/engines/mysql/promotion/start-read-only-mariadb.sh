@@ -7,7 +7,7 @@ file=$dir/.my.cnf
 if [ ! -d "$dir/mysql" ]; then failed "no MariaDB data found in $dir"; fi
 umask 077
 {
-  if [ -e "$file" ]; then sed '/^# kubectl stateful: failed primary/,/^# kubectl stateful: end/d' "$file"; fi
+  if [ -e "$file" ]; then without_read_only_option <"$file"; fi
   printf '%s\n' '# kubectl stateful: failed primary, read-only until it is promoted.' \
     '[mysqld]' 'read_only=ON' '# kubectl stateful: end'
 } >"$file.new"

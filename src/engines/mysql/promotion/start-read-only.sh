@@ -17,15 +17,24 @@ if [ -z "$text" ]; then
     *) text='{"Version": 2, "mysql_dynamic_variables": {}}' ;;
   esac
 fi
+# Sets $head and $rest to the text around the key $1, without the blanks after it.
+split_at() { head=${text%%\""$1"\"*} rest=${text#*\""$1"\"}; }
+trim() { head=${head%"${head##*[! ]}"} rest=${rest#"${rest%%[! ]*}"}; }
 for name in read_only super_read_only; do
-  text=$(printf '%s' "$text" | sed -E "s/\"$name\" *: *\{[^{}]*(\{[^{}]*\})?[^{}]*\} *,? *//g")
-  case $text in
-    *'"mysql_dynamic_variables"'* | *'"mysql_server"'*)
-      text=$(printf '%s' "$text" | sed -E "s/\"(mysql_dynamic_variables|mysql_server)\" *: *\{/&$(enabled_entry "$name"), /") ;;
-    *) text=$(printf '%s' "$text" | sed -E "s/\"Version\" *: *[0-9]+/&, \"mysql_dynamic_variables\": {$(enabled_entry "$name")}/") ;;
+  case $text in *"\"$name\""*)
+    # An entry ends with its second closing brace.
+    split_at "$name" && rest=${rest#*\}*\}} && trim
+    case $rest in ,*) text=$head${rest#,} ;; *) text=${head%,}$rest ;; esac ;;
   esac
-  text=$(printf '%s' "$text" | sed -E 's/, *\}/}/g')
-  case $text in *"$(enabled_entry "$name")"*) ;; *) failed "unexpected format of $file" ;; esac
+  case $text in
+    *'"mysql_dynamic_variables"'*) section=mysql_dynamic_variables ;;
+    *'"mysql_server"'*) section=mysql_server ;;
+    *'"Version"'*'}'*) section=mysql_dynamic_variables text="${text%\}*}, \"mysql_dynamic_variables\": {}}" ;;
+    *) failed "unexpected format of $file" ;;
+  esac
+  split_at "$section" && rest=${rest#*\{} && trim
+  case $rest in '}'*) ;; *) rest=", $rest" ;; esac
+  text="$head \"$section\": {$(enabled_entry "$name")$rest"
 done
 printf '%s\n' "$text" >"$file.new"
 chown "$(stat -c %u:%g "$dir/mysql")" "$file.new"

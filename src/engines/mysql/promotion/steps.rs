@@ -12,16 +12,16 @@ use crate::model::{ContainerName, Objection, PodName, Rule};
 use crate::plan::{AppliedWhen, Check, Effect, Operation, Process, Reversal, Step, Timeout, Undo};
 
 /// Timeout of a command that changes roles.
-const COMMAND_TIMEOUT: Timeout = Timeout::seconds(60);
+pub(super) const COMMAND_TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// Timeout for a replica to connect to its new source.
-const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(120);
+pub(super) const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(120);
 
 fn name(member: &MemberServer) -> &str {
     &member.pod.name
 }
 
-fn is_primary(member: &MemberServer) -> Check {
+pub(super) fn is_primary(member: &MemberServer) -> Check {
     PromotionCheck::Primary.of(name(member), format!("{} is the primary", name(member)))
 }
 
@@ -122,11 +122,10 @@ pub(super) fn fence_and_catch_up(switchover: &Switchover<'_>) -> Step {
 }
 
 /// Enables semi-synchronous replication on the candidate, as on the primary. As a replica it has no commits that could block.
-pub(super) fn enable_semi_sync(switchover: &Switchover<'_>) -> Option<Step> {
-    let to = &switchover.request.candidate;
+pub(super) fn enable_semi_sync(switchover: &Switchover<'_>, to: &MemberServer) -> Option<Step> {
     let flag = semi_sync_settings::candidate_flag(switchover)?;
     let set = |is_on| operations::SET_VARIABLES.with(&semi_sync_settings::to_args(&[(flag.name, is_on)]));
-    let description = format!("enable semi-synchronous replication on {}, as on {}", name(to), name(switchover.from));
+    let description = format!("enable semi-synchronous replication on {}, as on the old primary", name(to));
     let revert = to.command(format!("disable semi-synchronous replication on {}", name(to)), set(false));
     let enabled =
         PromotionCheck::SemiSyncSource.of(name(to), format!("semi-synchronous replication is enabled on {}", name(to)));
@@ -158,7 +157,7 @@ pub(super) fn demote(switchover: &Switchover<'_>) -> Step {
 }
 
 /// Builds the arguments of `demote.sh`.
-fn demote_args<'t>(host: &'t str, port: &'t str, flags: &[(&'static str, bool)]) -> Vec<&'t str> {
+pub(super) fn demote_args<'t>(host: &'t str, port: &'t str, flags: &[(&'static str, bool)]) -> Vec<&'t str> {
     [host, port].into_iter().chain(semi_sync_settings::to_args(flags)).collect()
 }
 

@@ -28,6 +28,8 @@ fn promotion_with_siblings(siblings: &[&str], outputs: &[ProbeOutput], old_prima
     let workload = Workload::default();
     let topology = MYSQL.read(&workload, &pods, &outputs);
     let request = PromotionRequest {
+        exchange: None,
+        proxy: None,
         workload: &workload,
         candidate: member_server("db-1"),
         old_primary,
@@ -134,7 +136,7 @@ fn semi_synchronous_replication_stays_enabled_and_has_enough_replicas() {
     let fence: Vec<String> = semi_sync.fence.iter().map(|step| step.effect.to_string()).collect();
     let demote =
         "make db-0 replicate from db-1, with rpl_semi_sync_slave_enabled = ON and rpl_semi_sync_master_enabled = OFF";
-    assert_eq!(fence[2..], ["enable semi-synchronous replication on db-1, as on db-0", demote]);
+    assert_eq!(fence[2..], ["enable semi-synchronous replication on db-1, as on the old primary", demote]);
     let ensured = |steps: &[Step], at: usize| steps[at].ensures.iter().map(ToString::to_string).collect::<Vec<_>>();
     assert_eq!(ensured(&semi_sync.fence, 3), ["db-0 replicates from db-1", "db-0 acknowledges received transactions"]);
     assert_eq!(ensured(&semi_sync.after, 1)[2], "1 or more replicas acknowledge commits of db-1");

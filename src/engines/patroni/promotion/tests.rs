@@ -47,6 +47,8 @@ fn promotion_for_workload(workload: &Workload, outputs: &[ProbeOutput], to: &str
 
 fn plan_promotion(workload: &Workload, outputs: &[ProbeOutput], to: &str, old_primary: OldPrimary) -> Promotion {
     let request = PromotionRequest {
+        exchange: None,
+        proxy: None,
         workload,
         candidate: member_server(to),
         old_primary,

@@ -35,6 +35,15 @@ pub(in crate::engines) enum PromotionCheck {
         from: String,
     },
     MostWal,
+    /// It streams from `primary`, and has replayed its latest checkpoint: any later shutdown checkpoint is a new one.
+    PastCheckpoint {
+        primary: String,
+    },
+    Disconnected,
+    /// It is the primary, with the data of this system.
+    TookOver {
+        system: String,
+    },
     StreamsFrom {
         primary: String,
     },
@@ -57,6 +66,12 @@ impl Condition for PromotionCheck {
             Self::ReadyToPromote { from } => super::failover::ready_to_promote(pod, server, from, all),
             Self::MostWal => super::repair::has_most_wal(pod, server, all),
             Self::StreamsFrom { primary } => streams_from(pod, server, primary, all),
+            Self::PastCheckpoint { primary } => ready_to_stop_for_good(pod, server, primary, all),
+            Self::Disconnected => holds_if(server.streaming_from().is_none(), || format!("{pod} still receives WAL")),
+            Self::TookOver { system } if server.system_identifier.as_ref() != Some(system) => {
+                Verdict::broken(format!("{pod} has started with another database"))
+            }
+            Self::TookOver { .. } => holds_if(!server.in_recovery, || format!("{pod} is in recovery")),
             Self::AllStreaming if server.in_recovery => Verdict::broken(format!("{pod} is a standby")),
             Self::AllStreaming => Verdict::Holds,
         });
@@ -147,6 +162,14 @@ fn ready_to_stop(pod: &str, old: &Server, candidate: &str, probed_pods: &ProbedP
         } else {
             Verdict::not_yet(format!("{candidate} is not streaming from {pod}"))
         }
+    })
+}
+
+fn ready_to_stop_for_good(pod: &str, standby: &Server, primary: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
+    with_server(probed_pods, primary, |old| {
+        let checkpoint = old.checkpoint.as_ref().and_then(|checkpoint| checkpoint.lsn);
+        let is_past = checkpoint.is_some() && standby.replay_lsn > checkpoint;
+        ready_to_stop(primary, old, pod, probed_pods).and(holds_if(is_past, || format!("{pod} is catching up")))
     })
 }
 

@@ -6,17 +6,7 @@ if [ -z "$received" ]; then failed "the candidate has no primary_conninfo"; fi
 from_hex "$received"
 conninfo=$(rewrite_conninfo "$decoded" "host='$1' hostaddr='' port='$2' application_name='$3'")
 if [ -z "$conninfo" ]; then failed "the candidate's primary_conninfo cannot be changed: it is a URI, or too long"; fi
-# A point-in-time recovery leaves these behind. A primary ignores them; a standby stops replaying there, or promotes itself.
-targets=$(sql -c "SELECT string_agg(name, ', ' ORDER BY name) FROM (
-    SELECT DISTINCT ON (name) name, setting FROM (
-      SELECT lower(name) AS name, setting, seqno FROM pg_file_settings
-      UNION ALL SELECT name, setting, NULL FROM pg_settings WHERE source = 'command line'
-    ) AS sources ORDER BY name, seqno DESC NULLS FIRST
-  ) AS at_next_start
-  WHERE name ~ '^recovery_target(_lsn|_name|_time|_xid)?\$' AND setting <> '' OR name = 'recovery_target_timeline' AND setting <> 'latest'")
-if [ -n "$targets" ]; then
-  failed "remove $targets from its configuration first: as a standby, it would stop replicating or promote itself"
-fi
+require_no_recovery_target
 # Test the connection as the WAL receiver will make it: without this script's password and options.
 CONNINFO="$conninfo replication=true" connect <<'END' || failed
 \setenv PGPASSWORD
@@ -30,8 +20,5 @@ set_settings primary_conninfo "$conninfo" primary_slot_name "$4"
 # If the container's startup removes standby.signal after the switchover, this keeps clients from writing to a second primary,
 # unless they override it. It takes effect with the restart.
 if [ "$5" = fast ]; then set_settings default_transaction_read_only on; fi
-: >"$dir/standby.signal"
-chown_to_server "$dir/standby.signal"
-sync "$dir/standby.signal" 2>/dev/null || sync
-sql -c CHECKPOINT
+signal_standby
 ok

@@ -5,9 +5,20 @@ wait_for_input "$5"
 from_hex "$(cat "$5")"
 conninfo=$decoded
 # Other users of the node can read command lines, so the password is passed in the environment.
-pattern="^(.* )?password=('(([^'\\\\]|\\\\.)*)'|(([^ '\\\\]|\\\\.)([^ \\\\]|\\\\.)*))( .*)?\$"
-replication_password=$(printf '%s\n' "$conninfo" | sed -nE "s/$pattern/\\3\\5/p" | sed 's/\\\(.\)/\1/g')
-public_conninfo=$(printf '%s\n' "$conninfo" | sed -E "s/$pattern/\\1\\8/")
+replication_password= public_conninfo=$conninfo
+case " $conninfo" in *' password='*)
+  rest=" $conninfo" && public_conninfo=${rest%' password='*} rest=${rest##*' password='}
+  case $rest in \'*) end=\' rest=${rest#?} ;; *) end=' ' ;; esac
+  while [ -n "$rest" ]; do
+    letter=${rest%"${rest#?}"} rest=${rest#?}
+    case $letter in
+      "$end") break ;;
+      \\) letter=${rest%"${rest#?}"} rest=${rest#?} ;;
+    esac
+    replication_password=$replication_password$letter
+  done
+  public_conninfo="${public_conninfo# } ${rest# }" && public_conninfo=${public_conninfo% } ;;
+esac
 as_standby() (
   if [ -n "$replication_password" ]; then export PGPASSWORD="$replication_password"; fi
   "$@"

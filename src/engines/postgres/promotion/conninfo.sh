@@ -2,6 +2,20 @@
 # $1 host, $2 port, $3 application_name. The checkpoint is for pg_rewind, which reads the source server's latest checkpoint.
 sql -c CHECKPOINT
 current=$(sql -c 'SHOW primary_conninfo')
+# A server that has never been a standby has none, and neither has one whose template sets it for standbys only.
+if [ -z "$current" ]; then
+  quote() { VALUE=$1 secret_sql <<'END'
+\set value `printf %s "$VALUE"`
+SELECT '''' || regexp_replace(:'value', '([''\\])', '\\\1', 'g') || '''';
+END
+  }
+  name=$(env_or_file POSTGRES_REPLICATION_USER POSTGRESQL_REPLICATION_USER REPLICATION_USER)
+  secret=$(env_or_file POSTGRES_REPLICATION_PASSWORD POSTGRESQL_REPLICATION_PASSWORD REPLICATION_PASSWORD)
+  if [ -z "$name" ]; then name=${user:-postgres} secret=${PGPASSWORD-}; fi
+  name=$(quote "$name")
+  secret=$(quote "$secret")
+  current="user=$name password=$secret"
+fi
 conninfo=$(rewrite_conninfo "$current" "host='$1' hostaddr='' port='$2' application_name='$3'")
 if [ -z "$conninfo" ]; then failed "primary_conninfo is empty, a URI, or too long to be changed"; fi
 encoded=$(to_hex "$conninfo")

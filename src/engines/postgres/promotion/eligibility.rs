@@ -2,7 +2,7 @@
 
 use super::{Switchover, names};
 use crate::engines::postgres::server::Server;
-use crate::model::{Known, Objection, Rule, Workload};
+use crate::model::{Known, Objection, Rule};
 use crate::phrase::bytes;
 
 /// Maximum number of unarchived WAL files: a clean shutdown archives all of them first.
@@ -25,7 +25,7 @@ pub(super) const STANDBY_MINIMUM_SETTINGS: &[(&str, Setting)] = &[
 
 /// Lists all objections to the candidate.
 pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let checks: [fn(&Switchover<'_>) -> Vec<Objection>; 10] = [
+    let checks: [fn(&Switchover<'_>) -> Vec<Objection>; 9] = [
         check_version,
         check_sibling_lag,
         check_system_id_and_timeline,
@@ -35,9 +35,35 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
         check_sync_standbys,
         check_logical_slots,
         check_archiver,
-        check_image,
     ];
     checks.iter().flat_map(|check| check(switchover)).collect()
+}
+
+/// The objections if a failover manager configures the standbys.
+pub(super) fn manager_objections(switchover: &Switchover<'_>) -> Vec<Objection> {
+    let checks = [
+        check_sibling_lag,
+        check_system_id_and_timeline,
+        check_streaming,
+        check_no_backup,
+        check_logical_slots,
+        check_archiver,
+    ];
+    checks.iter().flat_map(|check| check(switchover)).collect()
+}
+
+/// The objections in an exchange of volumes. Names and templates stay where they are, and only the settings on a volume move.
+pub(super) fn exchange_objections(switchover: &Switchover<'_>) -> Vec<Objection> {
+    let mut objections = manager_objections(switchover);
+    objections.extend(check_major_version(switchover.primary, 0));
+    if switchover.candidate.has_on_volume("max_connections") {
+        objections.extend(check_settings(switchover));
+    }
+    if switchover.primary.settings.data_directory != switchover.candidate.settings.data_directory {
+        let measured = format!("{} has another data directory than the primary", switchover.request.candidate.pod.name);
+        objections.push(Rule::Settings.permanent(measured).limit("each must find its data on the volume of the other"));
+    }
+    objections
 }
 
 fn check_version(switchover: &Switchover<'_>) -> Vec<Objection> {
@@ -241,14 +267,18 @@ fn check_connections(switchover: &Switchover<'_>) -> Vec<Objection> {
                 .limit("standbys need a stable name to connect to"),
         );
     }
-    if switchover.primary.is_backed_up() {
-        objections.push(
-            Rule::Backup
-                .transient(format!("a base backup of {} is running", switchover.from.pod.name))
-                .limit("the switchover would abort it"),
-        );
-    }
+    objections.extend(check_no_backup(switchover));
     objections
+}
+
+fn check_no_backup(switchover: &Switchover<'_>) -> Vec<Objection> {
+    let measured = format!("a base backup of {} is running", switchover.from.pod.name);
+    Vec::from_iter(
+        switchover
+            .primary
+            .is_backed_up()
+            .then(|| Rule::Backup.transient(measured).limit("the switchover would abort it")),
+    )
 }
 
 /// Enough future standbys are named in `synchronous_standby_names`: otherwise all commits hang.
@@ -304,23 +334,6 @@ fn check_archiver(switchover: &Switchover<'_>) -> Vec<Objection> {
             ))
             .hint("repair archive_command first"),
     ]
-}
-
-fn check_image(switchover: &Switchover<'_>) -> Vec<Objection> {
-    check_no_repmgr(switchover.request.workload)
-}
-
-/// repmgr would not know of the promotion.
-pub(super) fn check_no_repmgr(workload: &Workload) -> Vec<Objection> {
-    let mut names = workload.template.containers.iter().flat_map(|container| &container.env_names);
-    let refuse = |name| {
-        let measured = format!("repmgr decides the roles (variable {name})");
-        Rule::OtherManager
-            .permanent(measured)
-            .limit("a member that it has not promoted would restart as a standby")
-            .hint("repmgrd promotes a standby when the primary stops; afterwards, check that the proxy has followed")
-    };
-    names.find(|name| name.starts_with("REPMGR_")).map(refuse).into_iter().collect()
 }
 
 /// Returns the notes on the new primary.

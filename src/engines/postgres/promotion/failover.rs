@@ -57,15 +57,14 @@ struct MeasuredLoss {
 
 impl Failover<'_> {
     pub(super) fn objections(&self) -> Vec<Objection> {
-        let mut objections = eligibility::check_no_repmgr(self.request.workload);
-        objections.extend(eligibility::check_replay_active(self.candidate_name(), self.candidate));
+        let mut objections = eligibility::check_replay_active(self.candidate_name(), self.candidate);
         objections.extend(eligibility::check_major_version(self.candidate, self.siblings.len()));
         objections.extend(self.check_most_advanced());
         objections.extend(self.check_disconnected());
         for (member, server) in &self.siblings {
             objections.extend(self.check_can_replicate(&member.pod.name, server));
         }
-        if self.request.candidate.host.is_none() {
+        if self.request.new_primary().host.is_none() {
             let measured = format!("{} has no DNS name", self.candidate_name());
             objections.push(Rule::Clients.permanent(measured).limit("standbys need a stable name to connect to"));
         }
@@ -135,12 +134,12 @@ impl Failover<'_> {
     }
 
     /// Returns the name of a member's slot on the candidate; empty if the standbys use no slots.
-    fn slot(&self, pod: &str) -> String {
+    pub(super) fn slot(&self, pod: &str) -> String {
         if self.uses_slots() { pod.replace('-', "_") } else { String::new() }
     }
 
     /// Whether commits on the candidate would wait for missing standbys.
-    fn blocks_commits(&self) -> bool {
+    pub(super) fn blocks_commits(&self) -> bool {
         let setting = self.candidate.settings.synchronous_standby_names.as_deref().unwrap_or_default();
         let named = names::parse_standby_names(setting);
         if named.is_empty() {
@@ -170,13 +169,15 @@ impl Failover<'_> {
                 to.pod.name
             ));
         }
-        if self.candidate.settings.synchronous_standby_names.as_deref().is_none_or(str::is_empty) {
+        if self.candidate.settings.synchronous_standby_names.as_deref().is_none_or(str::is_empty)
+            && self.request.exchange.is_none()
+        {
             notes.push(format!(
                 "commits on {} wait for no standby: if those on {from} did, set synchronous_standby_names",
                 to.pod.name
             ));
         }
-        let retention_note = self.uses_slots().then(|| {
+        let retention_note = (self.uses_slots() && self.request.exchange.is_none()).then(|| {
             format!("{} retains WAL for {} in the meantime: watch the free disk space", to.pod.name, list(&absent))
         });
         let clear_sync_standbys = self.blocks_commits().then(|| steps::set_synchronous_standby_names(to, ""));

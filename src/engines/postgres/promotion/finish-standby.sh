@@ -1,14 +1,29 @@
 # The end of a script in a helper pod: makes the data directory that of a standby.
-escape() { printf %s "$1" | sed -e 's/\\/\\\\/g' -e "s/'/''/g"; }
+escape() {
+  rest=$1
+  while [ -n "$rest" ]; do
+    letter=${rest%"${rest#?}"} rest=${rest#?}
+    case $letter in \\ | \') printf %s "$letter" ;; esac
+    printf %s "$letter"
+  done
+}
 chown_to_server() { chown "$(stat -c %u:%g "$dir/PG_VERSION")" "$1"; }
 # A point-in-time recovery leaves its target behind. A standby would stop replaying there, or promote itself.
-if grep -qiE "^ *recovery_target(_lsn|_name|_time|_xid)?( +=?|=) *'?[^ '=]" "$dir/postgresql.conf"; then
-  failed "remove the recovery target from $dir/postgresql.conf: as a standby, it would stop replicating or promote itself"
+if [ -e "$dir/postgresql.conf" ]; then
+  tr '[:upper:]=' '[:lower:] ' <"$dir/postgresql.conf" | while read -r name value _; do
+    case $name:$value in
+      *: | *:"''") ;;
+      recovery_target:* | recovery_target_lsn:* | recovery_target_name:* | recovery_target_time:* | recovery_target_xid:*) exit 1 ;;
+    esac
+  done || failed "remove the recovery target from $dir/postgresql.conf: as a standby, it would stop replicating or promote itself"
 fi
 auto="$dir/postgresql.auto.conf"
 {
-  grep -vE '^ *(primary_conninfo|primary_slot_name|default_transaction_read_only|recovery_target[a-z_]*) *=' "$auto" || true
-  printf "primary_conninfo = '%s'\n" "$(escape "$conninfo")"
+  { cat "$auto" || true; } | while read -r line || [ -n "$line" ]; do
+    case ${line%%[ =]*} in primary_conninfo | primary_slot_name | default_transaction_read_only | recovery_target*) ;; *) printf '%s\n' "$line" ;; esac
+  done
+  # A template with this variable sets it at every start, with the current password.
+  if [ "${POSTGRESQL_REPLICATION_MODE-${POSTGRES_REPLICATION_MODE-}}" != slave ]; then printf "primary_conninfo = '%s'\n" "$(escape "$conninfo")"; fi
   printf "primary_slot_name = '%s'\n" "$4"
 } >"$auto.new"
 chown_to_server "$auto.new"

@@ -24,7 +24,7 @@ if [ -z "$dir" ]; then
       */postgres)
         bin=${cmdline%%/postgres
 *}
-        dir=$(printf '%s\n' "$cmdline" | sed -n -e '/^-D$/{n;p;q;}' -e 's/^-D\(.\)/\1/p')
+        dir=$(printf '%s\n' "$cmdline" | values_after -D)$(printf '%s\n' "$cmdline" | values_of -D)
         if [ -e "$dir/PG_VERSION" ]; then break; fi
         dir=
         ;;

@@ -9,9 +9,11 @@
 
 mod check;
 mod eligibility;
+mod exchange;
 mod failover;
 mod names;
 mod repair;
+pub(super) mod repmgr;
 mod steps;
 mod unlogged;
 
@@ -41,13 +43,30 @@ impl Replication for Server {
     type Details = Details;
 
     fn switchover(switchover: &Switchover<'_>) -> Promotion {
-        let mut promotion = switchover.promotion();
+        let mut promotion = if repmgr::is_active(switchover.answers) {
+            repmgr::switchover(switchover)
+        } else if switchover.request.exchange.is_some() {
+            exchange::switchover(switchover)
+        } else {
+            switchover.promotion()
+        };
         promotion.objections.extend(check_unlogged_tables(switchover.answers));
         promotion
     }
 
     fn failover(failover: &Failover<'_>) -> Promotion {
-        Promotion::unless_refused(failover.objections(), || failover.promotion())
+        if repmgr::is_active(failover.answers) {
+            let hint = "it does so within a minute if it sees a majority of the registered nodes; otherwise bring a member back";
+            return Promotion::none(
+                "repmgrd runs the failover",
+                "a member that it has not promoted would restart as a standby",
+                Some(hint),
+            );
+        }
+        Promotion::unless_refused(failover.objections(), || match failover.request.exchange {
+            Some(_) => exchange::failover(failover, failover.promotion()),
+            None => failover.promotion(),
+        })
     }
 }
 

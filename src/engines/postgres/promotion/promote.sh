@@ -7,7 +7,7 @@ fi
 # cancel-promotion.sh finds the session by its name, and the request by a file with the server's start time.
 export PGAPPNAME='kubectl-stateful promote'
 MARKER=$TMPDIR/kubectl-stateful.promoting
-started=$(sed -n 3p "$dir/postmaster.pid")
+{ read -r _ && read -r _ && read -r started; } <"$dir/postmaster.pid"
 # psql writes the file without starting a process, but does not report a full file system.
 echo "$started" >"$MARKER.test" || failed
 rm "$MARKER.test"

@@ -2,7 +2,7 @@
 # is deleted only after the base backup completes.
 # $1 data directory, $2 host and $3 port of the primary, $4 slot name on the new primary or empty,
 # $5 the file that will have the primary_conninfo. If the data loss is limited: $6 the end of the replicated WAL, $7 the announced commits after it.
-control_data() { as_owner pg_controldata -D "$dir" | sed -n "s/^$1: *//p"; }
+control_data() { as_owner pg_controldata -D "$dir" | values_of "$1:" | { read -r value && printf '%s\n' "$value"; } || true; }
 # A primary that started on an empty volume is another database, and the old data may be the only copy. An unreadable control file is
 # re-cloned.
 system=$(control_data 'Database system identifier')
@@ -33,7 +33,7 @@ clone() {
     if [ ! -e "$copy" ]; then
       rm -rf "$new"
       needed=$(psql -XAtqw -d "$server" -c 'SET search_path = pg_catalog' -c 'SELECT sum(pg_database_size(oid))::bigint / 1024 FROM pg_database')
-      free=$(df -Pk "$dir" | awk 'END { print $4 }')
+      free=$(df -Pk "$dir" | tail -n 1 | { read -r _ _ _ free _ && echo "$free"; })
       if [ "$free" -le "$needed" ]; then
         failed "$free KiB free, but a copy in addition to the old data needs $needed KiB: expand the volume, or delete the old data"
       fi

@@ -1,7 +1,7 @@
 //! Repairs streaming replication, so that all members stream from the given primary.
 
 use super::check::is_streaming_from;
-use super::eligibility::{check_no_repmgr, check_replay_active};
+use super::eligibility::check_replay_active;
 use super::{PromotionCheck, failover, steps};
 use crate::engine::condition::Condition;
 use crate::engine::{MemberServer, ProbeAnswers, Promotion, RepairRequest};
@@ -38,7 +38,7 @@ pub(in crate::engines::postgres) fn repair(
         let upstreams =
             all.filter_map(|(member, server)| request.check_upstream(answers, member, server.primary_host.as_deref()));
         repair.objections.extend(upstreams.chain(check_replay_active(name, primary)));
-        repair.objections.extend(check_no_repmgr(request.workload));
+
         if let Verdict::Fails(Objection { measured: why, .. }) = has_most_wal(name, primary, &probed_pods) {
             repair.objections.push(Rule::Lag.permanent(why).limit("the member with the most WAL must be promoted"));
         }

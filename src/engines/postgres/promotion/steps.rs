@@ -13,13 +13,13 @@ use crate::plan::{AppliedWhen, Check, Effect, Operation, Step, Timeout, Undo, Wh
 const SETTING_TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// Timeout of the old primary's restart: after several restarts, the kubelet's back-off delays it by minutes.
-const REJOIN_TIMEOUT: Timeout = Timeout::seconds(600);
+pub(super) const REJOIN_TIMEOUT: Timeout = Timeout::seconds(600);
 
 /// Timeout of the shutdown and of the promotion.
 const STOP_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// Timeout until a standby streams from a new primary: it retries every 5 s.
-const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(120);
+pub(super) const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// The steps while the old primary still accepts writes.
 pub(super) fn before(switchover: &Switchover<'_>, fast: bool) -> Vec<Step> {
@@ -32,7 +32,7 @@ pub(super) fn before(switchover: &Switchover<'_>, fast: bool) -> Vec<Step> {
 }
 
 /// The promotion runs the candidate's `restore_command` while writes pause.
-fn test_restore_command(switchover: &Switchover<'_>) -> Option<Step> {
+pub(super) fn test_restore_command(switchover: &Switchover<'_>) -> Option<Step> {
     let to = &switchover.request.candidate;
     let description = format!("check that restore_command of {} ends within 2 s", to.pod.name);
     let effect = to.command(description, operations::TEST_RESTORE_COMMAND.with(&[]));
@@ -95,11 +95,14 @@ fn configure_as_standby(switchover: &Switchover<'_>, fast: bool) -> Step {
         into: from.process(configure),
         description: format!("configure {} to restart as a standby of {}", from.pod.name, to.pod.name),
     };
+    Step::idempotent(effect, restore_primary(from), REJOIN_TIMEOUT)
+}
+
+/// The undo of configuring the primary as a standby.
+pub(super) fn restore_primary(from: &MemberServer) -> Undo {
     let description = format!("configure {} as the primary, and restart it if it is a standby", from.pod.name);
     let primary = PromotionCheck::Primary.of(&from.pod.name, format!("{} is the primary", from.pod.name));
-    let undo =
-        Undo::by(from.poll(description, operations::RESTORE_PRIMARY.with(&[])), AppliedWhen::Idempotent, vec![primary]);
-    step(effect, AppliedWhen::Idempotent, Vec::new(), undo, REJOIN_TIMEOUT)
+    Undo::by(from.poll(description, operations::RESTORE_PRIMARY.with(&[])), AppliedWhen::Idempotent, vec![primary])
 }
 
 /// Returns the candidate's host and port for its future standbys.
@@ -289,14 +292,17 @@ pub(super) fn clean_up_standby(from: &MemberServer, names: &[String], done: Chec
 
 /// Tests a write through the Service that clients use.
 pub(super) fn verify_write(request: &PromotionRequest<'_>, port: &str) -> Option<Step> {
-    let (to, host) = (&request.candidate, request.verify_host.as_ref()?);
-    Some(step(
+    Some(write_through(request.new_primary(), request.verify_host.as_ref()?, port))
+}
+
+pub(super) fn write_through(to: &MemberServer, host: &str, port: &str) -> Step {
+    step(
         to.poll(format!("test a write through {host}"), operations::VERIFY_WRITE.with(&[host, port])),
         AppliedWhen::Idempotent,
         Vec::new(),
         Undo::NotNeeded { why: "the test write leaves no data".to_owned() },
         SETTING_TIMEOUT,
-    ))
+    )
 }
 
 /// Builds the command of the helper pod that rewinds or re-clones a failed primary.

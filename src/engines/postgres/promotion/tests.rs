@@ -87,6 +87,8 @@ impl Scene {
             ..ContainerSpec::default()
         }];
         let request = PromotionRequest {
+            exchange: None,
+            proxy: None,
             workload: &workload,
             candidate: member_server("db-1"),
             old_primary,

@@ -3,7 +3,7 @@
 -- before the shutdown.
 -- Checkpoint now, so that the checkpoint during the write pause is faster.
 CHECKPOINT;
-SELECT set_config('kubectl_stateful.lsn_before_shutdown', coalesce(greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()), '0/0')::text, false);
+SELECT set_config('kubectl_stateful.lsn_before_shutdown', coalesce({earliest}, '0/0')::text, false);
 \! echo ready >&3
 DO $wait$
 DECLARE

@@ -1,13 +1,20 @@
 # Functions that read the WAL in the data directory $dir, with the programs in $bin.
 # Sets $timeline. It is read from the file names: pg_control is updated only at the next checkpoint.
 find_timeline() {
-  newest=$(find "$dir/pg_wal/" -name '[0-9A-F]*' | sed -n 's/.*\/\([0-9A-F]\{24\}\)$/\1/p' | sort | tail -n 1)
+  newest=
+  for file in "$dir"/pg_wal/????????????????????????; do
+    case ${file##*/} in *[!0-9A-F]*) ;; *) newest=${file##*/} ;; esac
+  done
   timeline=$((0x$(printf %.8s "${newest:?no WAL found}")))
 }
 # pg_waldump always ends with an error: the message contains the end-of-WAL LSN.
 dump() {
-  "$bin/pg_waldump" -p "$dir/pg_wal" -t "$timeline" -s "$@" 2>&1 |
-    sed -n -e 's/.*rmgr: Transaction .*desc: COMMIT.*/commit/p' -e 's/^pg_waldump: *\(error\|fatal\): */message /p' -e 's/^pg_waldump: FATAL: */message /p'
+  "$bin/pg_waldump" -p "$dir/pg_wal" -t "$timeline" -s "$@" 2>&1 | shorten 'desc: COMMIT|^pg_waldump:' | while IFS= read -r line; do
+    case $line in
+      *'rmgr: Transaction '*'desc: COMMIT'*) echo commit ;;
+      pg_waldump:*error:* | pg_waldump:*fatal:* | pg_waldump:*FATAL:*) line=${line#*:*:} && printf 'message %s\n' "${line#"${line%%[! ]*}"}" ;;
+    esac
+  done
 }
 # Sets $commits to the number of commits after the position $1, $end to the end of the WAL, and $message to the last one of pg_waldump.
 # If $end is empty, the WAL was not read completely, and there may be more commits.
@@ -19,8 +26,12 @@ count_commits() {
     log=$(dump "$1" "$(printf %08X "$timeline" "0x${1%/*}" $((0x${1#*/} / size)))" "$newest") || true
     ;;
   esac
-  commits=$(printf '%s\n' "$log" | grep -c '^commit$' || true)
-  message=$(printf '%s\n' "$log" | sed -n 's/^message //p' | tail -n 1 | tr -d '"\\')
-  end=$(printf '%s\n' "$message" | sed -n 's/.* at \([0-9A-F]*\/[0-9A-F]*\).*/\1/p')
+  commits=$(($(printf '%s\n' "$log" | values_of commit | wc -l)))
+  message=$(printf '%s\n' "$log" | values_of 'message ' | tail -n 1 | tr -d '"\\')
+  end= rest=$message
+  while [ "$rest" != "${rest#*' at '}" ]; do
+    rest=${rest#*' at '}
+    case ${rest%%[!0-9A-F/]*} in ?*/?*) end=${rest%%[!0-9A-F/]*} ;; esac
+  done
   case "$message" in *'could not find a valid record after'*) end=$1 ;; esac
 }

@@ -39,6 +39,10 @@ pub(in crate::engines::redis) enum PromotionCheck {
     MostAdvanced {
         from: String,
     },
+    /// It has loaded some keys, unless `minimum` is 0.
+    Loaded {
+        minimum: String,
+    },
     /// `discarded` are pods, separated by blanks.
     HighestOffset {
         discarded: String,
@@ -112,6 +116,12 @@ pub(super) fn has_data(member: &MemberServer, server: &Server) -> Check {
     PromotionCheck::HasData { id, minimum, process }.of(pod, format!("{pod} has its data"))
 }
 
+/// Builds the check that a member has started with the files of the server that was `saved`.
+pub(super) fn has_loaded(member: &MemberServer, saved: &Server) -> Check {
+    let (pod, minimum) = (&member.pod.name, saved.keys.value().copied().unwrap_or_default().to_string());
+    PromotionCheck::Loaded { minimum }.of(pod, format!("{pod} has loaded the data"))
+}
+
 /// Builds the check that all members are replicas, and that none is ahead of this one, except for those whose data is discarded.
 pub(super) fn has_highest_offset(member: &MemberServer, discarded: &[&str]) -> Check {
     let (pod, discarded) = (&member.pod.name, discarded.join(" "));
@@ -169,6 +179,11 @@ impl Condition for PromotionCheck {
             Self::AllCaughtUp { processes } => judge_all_caught_up(probed, processes, all),
             Self::ReplicatesFrom { master } => judge_replicates_from(probed, master, all),
             Self::HasData { id, minimum, process } => judge_has_data(pod, server, id, minimum, process, all),
+            Self::Loaded { minimum } => match server.keys {
+                Known::Value(0) if minimum != "0" => Verdict::broken(format!("{pod} has started without data")),
+                Known::Value(_) => Verdict::Holds,
+                Known::Unknown(_) => Verdict::not_yet(format!("{pod} loads its data")),
+            },
             Self::MostAdvanced { from } => judge_most_advanced(probed, server, from, all),
             Self::HighestOffset { discarded } => judge_highest_offset(probed, discarded, all),
             Self::Preferred { priority, sentinel } => {
@@ -189,8 +204,10 @@ fn judge_sentinels(
     judge: impl Fn(&MonitoredMaster) -> Result<(), String>,
 ) -> Verdict {
     let one = |probed: &ProbedPod<'_>| {
-        let not_yet = |why: String| Verdict::not_yet(format!("the sentinel of {} {why}", probed.name()));
-        match &probed.details.sentinel {
+        let not_yet = |why: String| Verdict::not_yet(format!("{} {why}", probed.sentinel_name()));
+        match probed.sentinel_views() {
+            // A failover makes the servers drop the connections by which sentinels in other pods are found.
+            None if named.is_some() => Verdict::not_yet(format!("no sentinel is connected to {}", probed.name())),
             None => Verdict::Holds,
             Some(Err(_)) if matches!(only, Some(Only::Responding)) => Verdict::Holds,
             Some(Err(why)) => not_yet(format!("does not respond ({why})")),
@@ -354,12 +371,10 @@ fn judge_most_advanced(
             Ok(server) if server.upstream.as_ref().is_some_and(|upstream| upstream.is_up) => {
                 Verdict::not_yet(format!("{name} is still connected to {from}"))
             }
-            Ok(server) => match server.comparable_offset(candidate) {
+            Ok(server) => match server.is_ahead_of(candidate) {
                 None => Verdict::broken(format!("{name} and {pod} have different replication IDs")),
-                Some(offset) if offset > candidate.offset => {
-                    Verdict::broken(format!("{name} is ahead of {pod}: promote {name} instead"))
-                }
-                Some(_) => Verdict::Holds,
+                Some(true) => Verdict::broken(format!("{name} is ahead of {pod}: promote {name} instead")),
+                Some(false) => Verdict::Holds,
             },
         }
     };

@@ -1,11 +1,10 @@
 # Promotes this replica in its cluster. The master pauses its clients until the replica has caught up; with FORCE as $2 the master
 # is not involved.
-myself_line() { cli CLUSTER NODES | grep myself; }
-case $(myself_line) in *myself,master*) ok ;; esac
+case $(cli CLUSTER NODES) in *myself,master*) ok ;; esac
 expect_ok CLUSTER FAILOVER ${2:+"$2"}
 deadline=$(($(date +%s) + 20))
 while [ "$(date +%s)" -lt "$deadline" ]; do
-  case $(myself_line) in *myself,master*) ok ;; esac
+  case $(cli CLUSTER NODES) in *myself,master*) ok ;; esac
   sleep 0.05
 done
 failed "not promoted within 20 s: the master did not respond, or a majority of masters did not vote for this replica"

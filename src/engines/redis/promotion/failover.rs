@@ -31,6 +31,9 @@ pub(in crate::engines::redis) const HELPER_POD_TIMEOUT: Timeout = Timeout::secon
 /// Returns the objections and steps for promoting a replica without its master.
 pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
     let mut objections = failover.objections();
+    if failover.request.exchange.is_some() {
+        return super::exchange::failover(failover, objections);
+    }
     objections.extend(check_dns_name(&failover.request.candidate));
     match (&failover.request.candidate.host, &failover.candidate.upstream) {
         (Some(host), Some(upstream)) if objections.is_empty() => failover.promotion(host, upstream),
@@ -45,6 +48,8 @@ impl Failover<'_> {
         let pod = self.probed_pods.named(name).map(|probed| probed.pod);
         is_at(&self.request.workload.meta.namespace, name, pod.and_then(|pod| pod.ip.as_deref()), host)
             || pod.is_some_and(|pod| pod.is_host(host))
+// The planner has checked that the source is a member, or a Service of one.
+|| self.request.exchange.is_some() && self.probed_pods.iter().all(|other| !other.is_host(host))
     }
 
     pub(super) fn objections(&self) -> Vec<Objection> {
@@ -104,23 +109,28 @@ impl Failover<'_> {
         let name = self.candidate_name();
         let unknown = |measured| Rule::NotRead.unknown(measured);
         // An offset of 0 or 1 means that the replica restarted without its data, or never had any.
-        if self.candidate.offset <= 1 {
+        if self.candidate.offset <= 1
+            && !(self.candidate.has_aof && self.candidate.keys.value().is_some_and(|keys| *keys > 0))
+        {
             return vec![unknown(format!("the replication offset of {name} is unknown"))];
         }
         let others = others.filter_map(|(member, server)| {
             let other = &member.pod.name;
-            match server.comparable_offset(self.candidate) {
+            match server.is_ahead_of(self.candidate) {
                 None => Some(
                     unknown(format!(
                         "{name} and {other} have different replication IDs: it is unknown which one is ahead"
                     ))
                     .hint(format!("bring {} back", self.failed_primary.pod)),
                 ),
-                Some(offset) if offset > self.candidate.offset => Some(not_most_advanced(
+                Some(true) if server.replication_id != self.candidate.replication_id => {
+                    Some(not_most_advanced(other, format!("{other} has more keys than {name}")))
+                }
+                Some(true) => Some(not_most_advanced(
                     other,
-                    format!("{name} is at replication offset {}, {other} at {offset}", self.candidate.offset),
+                    format!("{name} is at replication offset {}, {other} at {}", self.candidate.offset, server.offset),
                 )),
-                Some(_) => None,
+                Some(false) => None,
             }
         });
         others.collect()
@@ -142,13 +152,7 @@ impl Failover<'_> {
             notes: self.notes(rejoin.is_some()),
             before: connection_tests.chain([test_config_rewrite(to, operations::REWRITE_CONFIG.with(&[]))]).collect(),
             promote: vec![promote],
-            // The members have the same configuration. The AOF survives the process, but its end may not survive the node.
-            restart_risk: (!self.candidate.has_aof || !self.failed_primary.node_ready).then(|| {
-                format!(
-                    "{} would restart with older data than its replicas, and they would resync from it",
-                    self.failed_primary.pod
-                )
-            }),
+            restart_risk: self.restart_risk(),
             // A promotion that was interrupted counts as done without it.
             after: std::iter::once(save_role(to, operations::REWRITE_CONFIG.with(&[])))
                 .chain(members.iter().map(|member| replicate_from(member, to, host, port)))
@@ -157,6 +161,13 @@ impl Failover<'_> {
             demote_on_return,
             ..self.base_promotion()
         }
+    }
+
+    /// The members have the same configuration. The AOF survives the process, but its end may not survive the node.
+    pub(super) fn restart_risk(&self) -> Option<String> {
+        let from = &self.failed_primary.pod;
+        (!self.candidate.has_aof || !self.failed_primary.node_ready)
+            .then(|| format!("{from} would restart with older data than its replicas, and they would resync from it"))
     }
 
     /// Describes the data loss, which does not depend on how the candidate is promoted.
@@ -178,14 +189,15 @@ impl Failover<'_> {
             Some(seconds) => format!("lost its connection {seconds} s ago"),
             None => "does not report when it lost its connection".to_owned(),
         };
-        DataLoss {
-            estimate: Some(format!(
-                "{} has replicated up to offset {}, and {since}",
-                self.candidate_name(),
-                self.candidate.offset
-            )),
-            ..DataLoss::unknown(why)
-        }
+        let name = self.candidate_name();
+        let estimate = match self.candidate.keys.value().filter(|_| self.candidate.offset <= 1) {
+            Some(keys) => format!(
+                "{name} has restarted, and has {} from its append-only file",
+                crate::phrase::count(*keys, "key")
+            ),
+            None => format!("{name} has replicated up to offset {}, and {since}", self.candidate.offset),
+        };
+        DataLoss { estimate: Some(estimate), ..DataLoss::unknown(why) }
     }
 
     fn notes(&self, is_on_pvc: bool) -> Vec<String> {
@@ -252,15 +264,22 @@ pub(super) fn rejoin<'s>(
         rejoined_when: vec![pod_replicates_from(from, to)],
         after: Vec::new(),
     });
-    Promotion { rejoin, demote_on_return: file.is_none().then(|| demote(from, to, host, port)), ..Promotion::default() }
+    Promotion {
+        rejoin,
+        demote_on_return: file.is_none().then(|| demote((workload, from), to, host, port)),
+        ..Promotion::default()
+    }
 }
 
 /// Makes the old master a replica as soon as it responds.
-pub(in crate::engines::redis) fn demote(from: &str, to: &MemberServer, host: &str, port: &str) -> Step {
-    // Derive its DNS name from the candidate's: both are in the same Service.
-    let domain = host.strip_prefix(to.pod.name.as_str()).unwrap_or_default();
+pub(in crate::engines::redis) fn demote(
+    (set, from): (&Workload, &str),
+    to: &MemberServer,
+    host: &str,
+    port: &str,
+) -> Step {
     let description = format!("make {from} replicate from {} as soon as it responds", to.pod.name);
-    let arguments = [&format!("{from}{domain}"), port, host, port];
+    let arguments = [&format!("{from}.{}", set.service), port, host, port];
     let demote = step(
         to.poll(description, operations::DEMOTE.with(&arguments)),
         AppliedWhen::Idempotent,

@@ -6,13 +6,14 @@ case $(cli CONFIG GET min-replicas-max-lag | tail -n 1) in
   0) expect_ok CONFIG SET min-replicas-max-lag 99999 ;;
   '' | *[!0-9]*) again "min-replicas-max-lag is unknown" ;;
 esac
-fenced_at=$(replication_info | sed -n 's/^master_repl_offset://p')
+fenced_at=$(replication_info | values_of master_repl_offset:)
 if [ -z "$fenced_at" ]; then again "its offset is unknown"; fi
 # A replica acknowledges once a second, unless a client waits for its own command. If this is not permitted, the pause is only longer.
 printf 'PUBLISH kubectl-stateful fenced\nWAIT %s 1000\n' "${3:-0}" | cli >/dev/null || true
 for _ in 1 2 3 4 5 6 7 8; do
   replicas=0 behind=0
-  for offset in $(replication_info | sed -n 's/^slave[0-9]*:.*,offset=\([0-9]*\).*/\1/p'); do
+  for replica in $(replication_info | values_of slave); do
+    case $replica in *,offset=*) offset=${replica#*,offset=} && offset=${offset%%,*} ;; *) continue ;; esac
     replicas=$((replicas + 1)) behind=$((behind + (offset < fenced_at)))
   done
   if [ "$replicas" -ge "${3:-0}" ] && [ "$behind" = 0 ]; then ok; fi

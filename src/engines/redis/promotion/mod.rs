@@ -13,6 +13,7 @@ mod check;
 mod cluster_failover;
 mod cluster_failover_force;
 mod eligibility;
+mod exchange;
 mod failover;
 mod failover_command;
 mod repair;
@@ -22,10 +23,11 @@ mod sentinel_switchover;
 #[cfg(test)]
 mod tests;
 
+use super::former_pods::{Former, forget};
 use super::server::Server;
 use super::topology::{Details, ProbedPod, ProbedPods, has_sentinels, is_cluster, is_managed, read_pods};
 use crate::engine::replication::{self, Replication};
-use crate::engine::{FailoverManager, ProbeAnswers, Promotion, PromotionRequest};
+use crate::engine::{FailoverManager, MemberServer, ProbeAnswers, Promotion, PromotionRequest};
 use crate::model::{ContainerName, Known, Objection, PodName, Rule, Workload};
 pub(super) use check::PromotionCheck;
 pub(super) use eligibility::is_on_pvc;
@@ -44,6 +46,8 @@ impl Replication for Server {
             cluster_failover::promotion(switchover)
         } else if has_sentinels(switchover.probed_pods) {
             sentinel_switchover::promotion(switchover)
+        } else if switchover.request.exchange.is_some() {
+            exchange::switchover(switchover)
         } else {
             failover_command::promotion(switchover)
         }
@@ -67,7 +71,9 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
         return Promotion::refused(vec![objection]);
     }
     let mut promotion = replication::plan(answers, request, &probed_pods);
-    promotion.objections.extend(eligibility::check_durability(&request.candidate.pod.name, &probed_pods));
+    if request.exchange.is_none() {
+        promotion.objections.extend(eligibility::check_durability(&request.candidate.pod.name, &probed_pods));
+    }
     promotion
 }
 
@@ -77,12 +83,16 @@ pub(super) const MANAGER: FailoverManager = FailoverManager {
     overrules_operator: false,
     check_no_other: |answers| check_no_other_sentinels(&read_pods(answers.pods, answers.outputs)),
     stays_primary: |member| vec![check::is_master(member), check::sentinels_report_master(member)],
+    forget_former_pods: |answers, after_restart| {
+        let former = if after_restart { Former::Restarted } else { Former::Listed };
+        forget(&read_pods(answers.pods, answers.outputs), former)
+    },
     quorum_loss_hint: |answers| {
         is_cluster(&read_pods(answers.pods, answers.outputs)).then_some(cluster_failover_force::TAKEOVER_HINT)
     },
 };
 
-/// Sentinels in other pods are seen only by their connections.
+/// Sentinels in other pods that cannot be asked are seen by their connections.
 fn check_no_other_sentinels(probed_pods: &ProbedPods<'_>) -> Option<Objection> {
     if is_managed(probed_pods) {
         return None;
@@ -91,7 +101,7 @@ fn check_no_other_sentinels(probed_pods: &ProbedPods<'_>) -> Option<Objection> {
     probed_pods.iter().find_map(|probed| match &probed.server()?.sentinels {
         Known::Value(0) => None,
         Known::Value(_) => {
-            let measured = format!("sentinels outside the pods of this database monitor {}", probed.name());
+            let measured = format!("sentinels monitor {}, and do not respond to its pod", probed.name());
             let objection = Rule::OtherManager.permanent(measured).limit(rule);
             Some(objection.hint("run `SENTINEL FAILOVER` on one of them; it can lose the last writes"))
         }
@@ -115,6 +125,16 @@ pub(super) fn unsaved_role(
         return Some("it has no configuration file on a PVC".to_owned());
     }
     workload.role_variable().map(|name| format!("the pods start with fixed roles (environment variable {name})"))
+}
+
+/// Without a configuration file on its volume, every new pod has the role that the template gives it.
+pub(super) fn why_master_stays(answers: &ProbeAnswers<'_>, workload: &Workload, _: &PodName) -> Option<Objection> {
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    let members = probed_pods.responding().filter_map(|(probed, server)| {
+        Some((MemberServer::in_container(probed.pod, super::ENGINE.recognition.container(probed.pod)?), server))
+    });
+    let members: Vec<_> = members.collect();
+    eligibility::check_role_saved(workload, members.iter().map(|(member, server)| (member, *server)))
 }
 
 /// Finds a replica whose role is only in memory, although its configuration file survives a restart.

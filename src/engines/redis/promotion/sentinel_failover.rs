@@ -5,13 +5,13 @@
 
 use super::Failover;
 use super::check::{is_promoted, pod_replicates_from, replicates_from, sentinel_prefers, sentinel_reports_master};
-use super::sentinel_switchover::{HIGHEST_PRIORITY, STEP_TIMEOUT, check_priorities};
+use super::sentinel_switchover::{FAILOVER, HIGHEST_PRIORITY, STEP_TIMEOUT, check_priorities};
 use crate::engine::promotion::step;
 use crate::engine::{MemberServer, Promotion};
+use crate::engines::redis::operations;
 use crate::engines::redis::topology::ProbedPod;
-use crate::engines::redis::{operations, recognise};
 use crate::model::{Objection, Rule};
-use crate::plan::{AppliedWhen, Effect, ObjectRef, Process, Step, Undo};
+use crate::plan::{AppliedWhen, Effect, Process, Step, Undo};
 
 /// The note on a side effect of every failover by Sentinel.
 pub(super) const SAVES_PASSWORDS: &str =
@@ -68,14 +68,14 @@ fn check_no_failover_running(failover: &Failover<'_>) -> Vec<Objection> {
     let from = failover.failed_primary.pod.as_str();
     let mut objections = Vec::new();
     for probed in failover.probed_pods {
-        let name = probed.name();
-        for monitored in probed.details.sentinel.iter().flatten().flatten() {
+        let name = probed.sentinel_name();
+        for monitored in probed.sentinel_views().into_iter().flatten().flatten() {
             if monitored.failover_in_progress {
-                let measured = format!("the sentinel of {name} is already running a failover of {}", monitored.name);
+                let measured = format!("{name} is already running a failover of {}", monitored.name);
                 objections.push(Rule::Manager.transient(measured).limit("only one failover can run at a time"));
             }
             if !failover.is_failed_primary(&monitored.master.host) {
-                let measured = format!("the sentinel of {name} reports {} as the master", monitored.master.host);
+                let measured = format!("{name} reports {} as the master", monitored.master.host);
                 objections.push(
                     Rule::Manager
                         .permanent(measured)
@@ -93,12 +93,10 @@ fn usable_sentinel<'s>(failover: &'s Failover<'_>) -> Option<Sentinel<'s>> {
     all.sort_by_key(|probed| probed.name() == failover.failed_primary.pod.as_str());
     let candidate = all.iter().find(|probed| probed.name() == failover.request.candidate.pod.name)?;
     all.iter().find_map(|probed| {
-        let [monitored] = probed.details.sentinel.as_ref()?.as_ref().ok()?.as_slice() else { return None };
+        let views = probed.sentinel_views()?.as_ref().ok()?;
+        let monitored = views.first().filter(|first| views.iter().all(|view| view.name == first.name))?;
         monitored.replicas.iter().find(|replica| candidate.is_host(&replica.host))?;
-        let operation = operations::SENTINEL_FAILOVER.with(&[&monitored.name]);
-        let process =
-            Process { pod: ObjectRef::of(&probed.pod.meta), container: recognise::sentinel(probed.pod)?, operation };
-        Some(Sentinel { probed, process })
+        Some(Sentinel { probed, process: probed.ask_sentinel(FAILOVER, &monitored.name)? })
     })
 }
 
@@ -124,8 +122,7 @@ fn raise_priority(to: &MemberServer, priority: u32, sentinel: &str) -> Step {
 /// Makes the sentinel run the failover.
 fn trigger_failover(failover: &Failover<'_>, sentinel: &Sentinel<'_>) -> Step {
     let to = &failover.request.candidate;
-    let description =
-        format!("make the sentinel of {} promote {} (SENTINEL FAILOVER)", sentinel.probed.name(), to.pod.name);
+    let description = format!("make {} promote {} (SENTINEL FAILOVER)", sentinel.probed.sentinel_name(), to.pod.name);
     let Process { pod, container, operation } = sentinel.process.clone();
     let effect = Effect::Command { pod, container, description, operation };
     // If the old master responds again by then, the next step must still delete its pod.

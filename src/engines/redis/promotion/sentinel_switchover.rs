@@ -9,14 +9,15 @@ use super::check::{
 };
 use super::sentinel_failover::SAVES_PASSWORDS;
 use super::{Switchover, eligibility};
+use crate::engine::operation::Definition;
 use crate::engine::promotion::step;
 use crate::engine::{MemberServer, Promotion, Redirect};
 use crate::engines::redis::sentinel::MonitoredMaster;
 use crate::engines::redis::server::Server;
 use crate::engines::redis::topology::ProbedPod;
-use crate::engines::redis::{operations, recognise};
+use crate::engines::redis::{former_pods, operations};
 use crate::model::{Known, Objection, Rule};
-use crate::plan::{AppliedWhen, Effect, ObjectRef, Process, Reversal, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Effect, Process, Reversal, Step, Timeout, Undo, When};
 
 /// A sentinel refreshes its view of the servers every 10 s.
 pub(super) const STEP_TIMEOUT: Timeout = Timeout::seconds(120);
@@ -31,7 +32,10 @@ pub(in crate::engines::redis) const FENCE_REPLICAS: u32 = 10_000;
 struct Sentinel<'c> {
     process: Process,
     pod: &'c str,
+    name: String,
 }
+
+pub(super) const FAILOVER: [Definition; 2] = [operations::SENTINEL_FAILOVER, operations::OUTSIDE_SENTINEL_FAILOVER];
 
 /// Returns the objections and steps.
 pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
@@ -62,7 +66,10 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
             "clients that use Sentinel get the address of the new master from it".to_owned(),
             SAVES_PASSWORDS.to_owned(),
         ],
-        before: vec![raise_priority(from, to, priority)],
+        before: former_pods::forget(switchover.probed_pods, former_pods::Former::Listed)
+            .into_iter()
+            .chain([raise_priority(from, to, priority)])
+            .collect(),
         fence: vec![Step { requires: vec![is_not_being_replaced(from)], ..fence(switchover, &min_replicas) }],
         promote: vec![switch_master(switchover, &sentinel)],
         redirect: Redirect::AfterPromotion,
@@ -77,7 +84,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
 fn sentinels<'c>(
     switchover: &'c Switchover<'_>,
 ) -> impl Iterator<Item = (&'c ProbedPod<'c>, &'c Result<Vec<MonitoredMaster>, String>)> {
-    switchover.probed_pods.iter().filter_map(|probed| Some((probed, probed.details.sentinel.as_ref()?)))
+    switchover.probed_pods.iter().filter_map(|probed| Some((probed, probed.sentinel_views()?)))
 }
 
 /// Returns a sentinel that monitors the master, preferably the one in the master's pod.
@@ -86,10 +93,11 @@ fn sentinel_of_master<'c>(switchover: &'c Switchover<'_>) -> Option<Sentinel<'c>
     all.sort_by_key(|(probed, _)| probed.name() != switchover.from.pod.name);
     all.into_iter().find_map(|(probed, state)| {
         let monitored = state.as_ref().ok()?.first()?;
-        let operation = operations::SENTINEL_FAILOVER.with(&[&monitored.name]);
-        let process =
-            Process { pod: ObjectRef::of(&probed.pod.meta), container: recognise::sentinel(probed.pod)?, operation };
-        Some(Sentinel { process, pod: probed.name() })
+        Some(Sentinel {
+            process: probed.ask_sentinel(FAILOVER, &monitored.name)?,
+            pod: probed.name(),
+            name: probed.sentinel_name(),
+        })
     })
 }
 
@@ -110,39 +118,46 @@ fn check_sentinels(switchover: &Switchover<'_>) -> Vec<Objection> {
     let mut objections = Vec::new();
     let from = switchover.probed_pod(switchover.from);
     for (probed, state) in sentinels(switchover) {
-        let name = probed.name();
+        let name = probed.sentinel_name();
         let unknown = |measured: String| Rule::Manager.unknown(measured).limit("all sentinels must agree");
         let all = match state {
             Ok(all) => all,
             Err(why) => {
-                objections.push(unknown(format!("the sentinel of {name} does not respond ({why})")));
+                objections.push(unknown(format!("{name} does not respond ({why})")));
                 continue;
             }
         };
-        let [monitored] = all.as_slice() else {
-            let measured = format!("the sentinel of {name} monitors {} masters", all.len());
+        if all.is_empty() || all.len() > 1 && probed.details.sentinel.is_some() {
+            let measured = format!("{name} monitors {} masters", all.len());
             objections.push(Rule::Manager.permanent(measured).limit("every sentinel must monitor exactly one master"));
             continue;
-        };
-        if monitored.failover_in_progress {
-            let measured = format!("the sentinel of {name} is already running a failover of {}", monitored.name);
-            objections.push(Rule::Manager.transient(measured).limit("only one failover can run at a time"));
         }
-        if !from.is_some_and(|from| from.is_host(&monitored.master.host)) {
-            let measured = format!("the sentinel of {name} reports {} as the master", monitored.master.host);
-            objections.push(Rule::Manager.transient(measured).limit("all sentinels must report the current master"));
-        }
-        match &monitored.failover_blocked {
-            Known::Value(None) => {}
-            Known::Value(Some(why)) => {
-                objections.push(Rule::QuorumKept.transient(why.clone()).limit("a majority of sentinels must agree"));
+        for monitored in all {
+            if monitored.failover_in_progress {
+                let measured = format!("{name} is already running a failover of {}", monitored.name);
+                objections.push(Rule::Manager.transient(measured).limit("only one failover can run at a time"));
             }
-            Known::Unknown(why) => {
+            if !from.is_some_and(|from| from.is_host(&monitored.master.host)) {
+                let measured = format!("{name} reports {} as the master", monitored.master.host);
                 objections
-                    .push(unknown(format!("it is unknown whether the sentinels can agree on a failover ({why})")));
+                    .push(Rule::Manager.transient(measured).limit("all sentinels must report the current master"));
+            }
+            match &monitored.failover_blocked {
+                Known::Value(None) => {}
+                // The plan resets it first.
+                Known::Value(Some(_)) if monitored.stale_entries(switchover.probed_pods) > 0 => {}
+                Known::Value(Some(why)) => {
+                    objections
+                        .push(Rule::QuorumKept.transient(why.clone()).limit("a majority of sentinels must agree"));
+                }
+                Known::Unknown(why) => {
+                    objections
+                        .push(unknown(format!("it is unknown whether the sentinels can agree on a failover ({why})")));
+                }
             }
         }
     }
+    objections.dedup();
     let siblings = switchover.siblings.iter().copied();
     objections.extend(check_priorities(&switchover.request.candidate.pod.name, switchover.candidate, siblings));
     objections
@@ -213,7 +228,7 @@ fn fence(switchover: &Switchover<'_>, min_replicas: &str) -> Step {
 fn switch_master(switchover: &Switchover<'_>, sentinel: &Sentinel<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let Process { pod, container, operation } = sentinel.process.clone();
-    let description = format!("make the sentinel of {} promote {} (SENTINEL FAILOVER)", sentinel.pod, to.pod.name);
+    let description = format!("make {} promote {} (SENTINEL FAILOVER)", sentinel.name, to.pod.name);
     let no_failover = sentinel_reports_master(from, sentinel.pod);
     // Writes resume only when the sentinel has aborted its failover: a later promotion would discard them.
     let reversal = Reversal {

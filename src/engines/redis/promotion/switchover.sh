@@ -12,7 +12,7 @@ for _ in 1 2 3 4 5; do
   printf 'REPLCONF GETACK *\r\n' | cli -h "$2" -p "$3" --pipe --pipe-timeout 1 || break
   sleep 0.02
 done </dev/null >/dev/null 2>&1 3>&- &
-host=$2 candidate_port=$3 name=$5 is_saved=
+candidate_host=$2 candidate_port=$3 name=$5 is_saved=
 # Waits at most $1 s for the end of the failover, with pauses of $2 s.
 wait_for_end() {
   deadline=$(($(date +%s) + $1))
@@ -36,7 +36,7 @@ save_roles() {
       (rewrite_config) 3>/dev/null || true
       cli CLIENT KILL TYPE normal SKIPME yes >/dev/null
       # clean-config.sh removes the credentials.
-      send_rewrite -h "$host" -p "$candidate_port"
+      send_rewrite -h "$candidate_host" -p "$candidate_port"
       expect_ok REPLICAOF "$name" "$candidate_port" ;;
   esac
   rewrite_config

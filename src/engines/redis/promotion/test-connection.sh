@@ -1,6 +1,6 @@
 # Connects to $2:$3 with the replication credentials of this server, and checks that its configuration can be saved.
-name=$(cli CONFIG GET masteruser | sed -n 2p)
-secret=$(cli CONFIG GET masterauth | sed -n 2p)
+name=$(cli CONFIG GET masteruser | tail -n +2)
+secret=$(cli CONFIG GET masterauth | tail -n +2)
 reply=$(
   unset REDISCLI_AUTH VALKEYCLI_AUTH
   if [ -n "$secret" ]; then export REDISCLI_AUTH="$secret" VALKEYCLI_AUTH="$secret"; fi

@@ -36,6 +36,8 @@ fn plan_promotion(workload: &Workload, outputs: &[ProbeOutput], from: (&str, Old
     let pods = pods(set);
     let others = pods.iter().map(|pod| pod.meta.name.as_str()).filter(|name| *name != from && *name != to);
     let request = PromotionRequest {
+        exchange: None,
+        proxy: None,
         workload,
         candidate: member_server(to),
         old_primary,
@@ -207,7 +209,7 @@ fn checks_of_a_switchover_are_judged_from_the_servers_answers() {
 
 /// A StatefulSet whose servers have their configuration files on PVCs.
 fn on_volumes() -> Workload {
-    let mut workload = Workload::default();
+    let mut workload = Workload { service: "redis".into(), ..Workload::default() };
     let mounts = vec![("data".to_owned(), "/data".to_owned()), ("scripts".to_owned(), "/scripts".to_owned())];
     workload.template.containers = vec![ContainerSpec { name: "redis".into(), mounts, ..ContainerSpec::default() }];
     workload.claim_templates = vec![ClaimTemplate { name: "data".to_owned(), ..ClaimTemplate::default() }];

@@ -22,7 +22,7 @@ use pods::Side;
 pub(in crate::execute) use retained::delete_volume;
 use swap::Direction;
 pub(in crate::execute) use swap::FinalCopy;
-pub(super) use volumes::{BOUND_BY_CONTROLLER, RETRY_ANNOTATION, replacement_claim};
+pub(super) use volumes::{BIND_COMPLETED, BOUND_BY_CONTROLLER, RETRY_ANNOTATION, replacement_claim};
 
 /// A migration and the run that it belongs to.
 #[derive(Clone, Copy)]

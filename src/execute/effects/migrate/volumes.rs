@@ -24,6 +24,9 @@ pub(super) const STATIC_ANNOTATION: &str = "kubectl-stateful.io/static-reclaim-p
 const CLAIM_FIELDS: &[&str] =
     &["accessModes", "resources", "selector", "storageClassName", "volumeMode", "volumeAttributesClassName"];
 
+/// The annotation of a PVC that has had its volume.
+pub(in crate::execute::effects) const BIND_COMPLETED: &str = "pv.kubernetes.io/bind-completed";
+
 /// The annotation of a PV that lets its controller clear the reference to the PVC.
 pub(in crate::execute::effects) const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
 
@@ -38,7 +41,8 @@ const PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
 
 /// Annotations of a PVC about its binding. With the first one, a new PVC would have the phase `Lost` immediately.
 const BINDING_ANNOTATIONS: &[&str] = &[
-    "pv.kubernetes.io/bind-completed",
+    BIND_COMPLETED,
+    crate::model::DATA_SINCE_ANNOTATION,
     BOUND_BY_CONTROLLER,
     FENCE_LABEL,
     RETRY_ANNOTATION,

@@ -1,0 +1,5 @@
+# Returns the file and the offset at which the binary log ends.
+status=$(sql "$binlog_status;")
+# shellcheck disable=SC2086 # its columns
+set -- $status
+ok "$1 $2"

@@ -1,0 +1,114 @@
+//! A promotion by exchange of volumes. The candidate is promoted in its own pod, where no writer finds it, for the new timeline.
+//!
+//! ```text
+//! before   give the candidate the slots of the primary; configure the primary's data to start as a standby
+//! promote  once the candidate has replayed the shutdown checkpoint
+//! after    the other standbys find the primary under its old name, and follow by themselves
+//! ```
+
+use super::check::PromotionCheck;
+use super::steps::{self, REJOIN_TIMEOUT, REPLICATION_TIMEOUT};
+use super::{Failover, Switchover, eligibility};
+use crate::engine::condition::Condition;
+use crate::engine::promotion::wait_until;
+use crate::engine::replication::Responding;
+use crate::engine::{Handover, MemberServer, Promotion, PromotionRequest};
+use crate::engines::postgres::operations;
+use crate::engines::postgres::server::Server;
+use crate::plan::{Check, Effect, Step};
+
+pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
+    let (from, to, request) = (switchover.from, &switchover.request.candidate, switchover.request);
+    let (primary, candidate) = (&from.pod.name, &to.pod.name);
+    let physical = switchover.primary.slots.iter().filter(|slot| slot.slot_type == "physical");
+    let slots: Vec<String> = physical.map(|slot| slot.slot_name.clone()).collect();
+    let names = switchover.primary.settings.synchronous_standby_names.as_deref().unwrap_or_default();
+    let moves_names =
+        [switchover.primary, switchover.candidate].iter().any(|one| one.has_on_volume("synchronous_standby_names"))
+            && switchover.candidate.settings.synchronous_standby_names.as_deref() != Some(names);
+    let before = steps::test_restore_command(switchover)
+        .into_iter()
+        .chain(create_missing(to, switchover.candidate, slots.clone()))
+        .chain(moves_names.then(|| steps::set_synchronous_standby_names(to, names)))
+        .chain([take_place(switchover)]);
+    let description = format!("promote the data of {candidate} once it has all WAL");
+    let promote = to.command(description, operations::PROMOTE_AFTER_SHUTDOWN.with(&[]));
+    let is_attached = steps::streams_from(candidate, primary);
+    Promotion {
+        objections: eligibility::exchange_objections(switchover),
+        summary: format!("no data loss; writes pause until {primary} has restarted and is ready"),
+        interim_notes: eligibility::interim_notes(switchover, false),
+        before: before.collect(),
+        promote: vec![steps::promote_step(to, primary, promote, Vec::new())],
+        handover: Handover {
+            may_stop: vec![
+                PromotionCheck::PastCheckpoint { primary: primary.clone() }
+                    .of(candidate, format!("{candidate} streams from {primary}")),
+            ],
+            stopped_when: vec![
+                PromotionCheck::Disconnected.of(candidate, format!("{primary} has stopped sending WAL")),
+            ],
+            started_when: vec![took_over(from, switchover.candidate)],
+
+            demote: vec![
+                wait_until(is_attached.clone(), REJOIN_TIMEOUT),
+                steps::clean_up_standby(to, &slots, is_attached),
+            ],
+            ..Handover::default()
+        },
+        after: follow(request, &switchover.siblings),
+        verify_write: steps::verify_write(request, &steps::candidate_address(switchover).1),
+        ..Promotion::default()
+    }
+}
+
+/// Turns a failover into one by exchange. The other standbys keep their settings, so the slots keep their names.
+pub(super) fn failover(failover: &Failover<'_>, plain: Promotion) -> Promotion {
+    let (request, to) = (failover.request, &failover.request.candidate);
+    let slots = failover.siblings.iter().filter_map(|(_, server)| server.settings.primary_slot_name.clone());
+    let slots = slots.chain([failover.slot(&to.pod.name)]).filter(|name| !name.is_empty()).collect();
+    let clear_names = failover.blocks_commits().then(|| steps::set_synchronous_standby_names(to, ""));
+    Promotion {
+        before: create_missing(to, failover.candidate, slots).into_iter().chain(clear_names).collect(),
+        handover: Handover {
+            started_when: vec![took_over(request.new_primary(), failover.candidate)],
+            ..Handover::default()
+        },
+        after: follow(request, &failover.siblings),
+        ..plain
+    }
+}
+
+fn create_missing(member: &MemberServer, server: &Server, mut slots: Vec<String>) -> Option<Step> {
+    slots.retain(|name| server.slots.iter().all(|slot| slot.slot_name != *name));
+    steps::create_slots(member, &slots)
+}
+
+/// What the template of the candidate sets is left to it: a copy on the volume would override a later change of the template.
+fn take_place(switchover: &Switchover<'_>) -> Step {
+    let (from, to, candidate) = (switchover.from, &switchover.request.candidate, switchover.candidate);
+    let conninfo = if candidate.has_on_volume("primary_conninfo") { "copy" } else { "keep" };
+    let slot = candidate.slot().filter(|_| candidate.has_on_volume("primary_slot_name")).unwrap_or_default();
+    let effect = Effect::Pipe {
+        from: to.process(operations::SHOW_CONNINFO.with(&[])),
+        into: from.process(operations::TAKE_PLACE.with(&[conninfo, slot])),
+        description: format!("configure the data of {} to start as a standby", from.pod.name),
+    };
+    Step::idempotent(effect, steps::restore_primary(from), REJOIN_TIMEOUT)
+}
+
+fn took_over(primary: &MemberServer, candidate: &Server) -> Check {
+    let (name, system) = (&primary.pod.name, candidate.system_identifier.clone().unwrap_or_default());
+    PromotionCheck::TookOver { system }.of(name, format!("{name} is the primary"))
+}
+
+fn follow(request: &PromotionRequest<'_>, siblings: &[Responding<'_, Server>]) -> Vec<Step> {
+    let primary = &request.new_primary().pod.name;
+    // A standby that streams from another standby follows that one.
+    let is_direct = |server: &Server| {
+        let upstream = server.primary_host.as_deref().and_then(|host| host.split('.').next());
+        request.siblings.iter().chain([&request.candidate]).all(|other| Some(other.pod.name.as_str()) != upstream)
+    };
+    let direct = siblings.iter().filter(|(_, server)| is_direct(server));
+    direct.map(|(member, _)| wait_until(steps::streams_from(&member.pod.name, primary), REPLICATION_TIMEOUT)).collect()
+}

@@ -1,0 +1,54 @@
+# Prints the state of every master that the sentinel of `cli` monitors, each answer after `== NAME`, with $1 after its first word.
+print_sentinel() {
+  masters=$(cli SENTINEL MASTERS) || exit
+  (print_reply "$masters" >/dev/null) || exit
+  printf '== masters%s\n%s\n' "$1" "$masters"
+  for name in $(printf '%s\n' "$masters" | values_after name); do
+    for subcommand in replicas sentinels ckquorum; do
+      printf '== %s%s %s\n' "$subcommand" "$1" "$name"
+      cli SENTINEL "$subcommand" "$name"
+    done
+  done
+}
+# Makes `cli` talk to the sentinel at HOST:PORT. It gets the password of the server only if it asks for one.
+use_sentinel() {
+  host=${1%:*} port=${1##*:} with_timeout=${with_timeout:+timeout 2}
+  case $(unset REDISCLI_AUTH VALKEYCLI_AUTH && cli PING 2>&1 </dev/null) in
+    PONG) unset REDISCLI_AUTH VALKEYCLI_AUTH ;;
+    *NOAUTH*) ;;
+    *) return 1 ;;
+  esac
+}
+# Prints HOST:PORT of the sentinels in other pods; $1 is the reply to CLIENT LIST. A connection does not show their port.
+outside_sentinels() {
+  printf '%s\n' "$1" | while read -r client_line; do
+    case "$client_line " in *' name=sentinel-'*'-cmd '*' user=default '*) ;; *) continue ;; esac
+    host_of=${client_line#* addr=} && host_of=${host_of%% *} && host_of=${host_of%:*}
+    known=$(cat "$port_file" 2>/dev/null) || known=26379
+    if list_sentinels "$host_of:$known" || list_sentinels "$host_of:$(announced_port)"; then break; fi
+  done | sort -u
+}
+# Prints the sentinel at $1, and the others that it does not consider down.
+list_sentinels() (
+  use_sentinel "$1" || exit 1
+  echo "$1"
+  previous=
+  for name in $(cli SENTINEL MASTERS </dev/null | values_after name); do cli SENTINEL sentinels "$name" </dev/null; done | while read -r line; do
+    case $previous:$line in
+      ip:*) other=$line ;;
+      port:*) other=$other:$line ;;
+      flags:sentinel) echo "$other" ;;
+    esac
+    previous=$line
+  done
+)
+# Every sentinel publishes its address on the server, but only every two seconds. So the port is kept in memory for the next time.
+port_file=$TMPDIR/kubectl-stateful.sentinel-port
+announced_port() {
+  [ -n "$with_timeout" ] || return 0
+  (with_timeout='timeout 2.5' && cli SUBSCRIBE __sentinel__:hello </dev/null) | {
+    while IFS=, read -r _ announced _; do
+      case $announced in '' | *[!0-9]*) ;; *) echo "$announced" | tee "$port_file" 2>/dev/null && break ;; esac
+    done
+  }
+}

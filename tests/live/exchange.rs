@@ -1,0 +1,290 @@
+//! Promotions where the template sets the roles by ordinal, and clients use the name of the first member.
+
+use std::collections::BTreeSet;
+
+use crate::support::{
+    Database, Engine, MARIADB, MYSQL, POSTGRES, REDIS, VALKEY, codes, field, load_image, proves, short, workload,
+};
+
+/// A workload of the other tests as most people write it: without a Service for writes and without a declaration, and with these changes.
+fn by_ordinal(name: &str, class: &str, changes: &[(&str, &str)]) -> String {
+    let documents = workload(name);
+    let documents: Vec<&str> = documents.split("---\n").filter(|document| !document.contains("-rw,")).collect();
+    let class = format!("storageClassName: {class}");
+    let common =
+        [("kubectl-stateful.io/keeps-role", "example.org/unrelated"), ("storageClassName: local-path", class.as_str())];
+    common.iter().chain(changes).fold(documents.join("---\n"), |manifest, (from, to)| {
+        assert!(manifest.contains(from), "{name} has no {from}");
+        manifest.replace(from, to)
+    })
+}
+
+/// Every start makes the first member a primary, and each other one its standby.
+fn postgres(class: &str) -> String {
+    let script = r#"if [ $HOSTNAME = db-0 ]; then rm -f $PGDATA/standby.signal; else touch $PGDATA/standby.signal; fi; exec docker-entrypoint.sh "$@""#;
+    let command = format!("command: [bash, -c, '{script}', postgres]\n        args: [-c, shared");
+    by_ordinal("postgres", class, &[("args: [-c, shared", &command)])
+}
+
+/// Replication by binary log position; the replicas are read-only by an option.
+fn mysql(version: &str) -> String {
+    let image = format!("mysql:{version}\n");
+    let mut changes = vec![
+        ("mysql:9\n", image.as_str()),
+        ("SET PERSIST super_read_only = ON;", ""),
+        ("SOURCE_AUTO_POSITION = 1, ", ""),
+        (
+            "--gtid-mode=ON --enforce-gtid-consistency=ON --mysqlx=0",
+            "--log-bin=binlog --loose-mysqlx=0 `[ $HOSTNAME = my-0 ] || echo --super-read-only`",
+        ),
+        ("--innodb-redo", "--loose-innodb-redo"),
+    ];
+    if version == "5.7" {
+        changes.extend([("GET_SOURCE_PUBLIC_KEY = 1,", ""), ("REPLICATION SOURCE", "MASTER"), ("SOURCE_", "MASTER_")]);
+    }
+    by_ordinal("mysql", "local-path", &changes)
+}
+
+/// The replicas are writable and have no binary log, and every start has another server ID.
+fn mariadb() -> String {
+    let changes = [
+        ("then set -- --read-only; fi;", "then :; fi; [ $HOSTNAME != maria-0 ] || set -- --log-bin=binlog;"),
+        ("--log-bin=binlog --binlog-format=ROW --log-slave-updates --gtid-strict-mode=ON", "--binlog-format=ROW"),
+        ("$((100 + ${HOSTNAME##*-}))", "$((1 + RANDOM))"),
+        ("[ \"$read_only\" = 0 ]", "[ \"$member\" = maria-0 ]"),
+    ];
+    by_ordinal("mariadb", "local-path", &changes)
+}
+
+/// The roles are options, and only the master writes an append-only file.
+fn redis(class: &str) -> String {
+    let options = "`[ $HOSTNAME = redis-0 ] && echo --appendonly yes || echo --replicaof redis-0.redis 6379` --repl-timeout 8 \
+                   --repl-ping-replica-period 1 --repl-diskless-sync-delay 0 --requirepass";
+    by_ordinal("redis", class, &[("! -s redis.conf", "-z 1"), ("redis.conf --requirepass", options)])
+}
+
+fn install(engine: Engine, test: &str, manifest: &str) -> Database {
+    Database::install(engine.by_name(), test, |namespace| namespace.apply(manifest))
+}
+
+fn volume_of(db: &Database, ordinal: u32) -> String {
+    db.namespace.field(&format!("pvc/data-{}", db.pod(ordinal)), "{.spec.volumeName}")
+}
+
+/// Proves that the first member is the primary, and that nothing differs from the manifest.
+#[track_caller]
+fn assert_settled(db: &Database, after: &str) {
+    assert_eq!(db.assert_healthy(after), db.pod(0));
+    let volumes: BTreeSet<String> = (0..3).map(|ordinal| volume_of(db, ordinal)).collect();
+    for volume in &volumes {
+        let marks = field(
+            &format!("pv/{volume}"),
+            "{.spec.persistentVolumeReclaimPolicy} {.metadata.labels} {.metadata.annotations}",
+        );
+        // A rebuilt volume keeps the marks of its run, for an undo.
+        let mark = if marks.contains("io/swapped") { "kubectl-stateful.io/fenced" } else { "kubectl-stateful.io" };
+        assert!(marks.starts_with("Delete") && !marks.contains(mark), "{after}: {marks}");
+    }
+    assert_eq!((volumes.len(), db.namespace.claims().len()), (3, 3), "{after}");
+    let report = db.report();
+    assert!(!codes(&report).contains(&"volume-retained"), "{}", short(&report));
+}
+
+#[track_caller]
+fn exchange_with(db: &Database, ordinal: u32) {
+    let before = [0, ordinal].map(|ordinal| volume_of(db, ordinal));
+    let done = db.run(&format!("promote SET --to {ordinal}"));
+    assert_eq!([ordinal, 0].map(|ordinal| volume_of(db, ordinal)), before);
+    proves(done.stdout.trim_end());
+    assert_settled(db, "an exchange");
+}
+
+/// Switches over twice, restarts, replaces all pods, and fails over with the commands that the screens print.
+fn life_cycle(engine: Engine, manifest: &str) {
+    let db = install(engine, "exchange", manifest);
+    exchange_with(&db, 1);
+    exchange_with(&db, 2);
+    db.run("restart SET");
+    db.namespace.apply(manifest);
+    db.namespace.recreate(&[&db.pod(0), &db.pod(1), &db.pod(2)]);
+    assert_settled(&db, "a restart, and new pods");
+
+    db.move_client_to(1);
+    let node = db.node_to_fail();
+    let dead = node.kill();
+    node.until_down();
+    let (failover, took) = db.type_command(&db.suggested("--failover"));
+    assert!(failover.code == 0 && failover.stderr.contains("writes work again"), "{failover:?}");
+    proves(format!("the failover has ended {took:.1?} after its confirmation"));
+    db.until_written(1);
+    db.rebuild_as_printed(&failover.stderr);
+    drop(dead);
+    assert_settled(&db, "a failover");
+}
+
+#[test]
+fn the_first_member_of_postgresql_gets_the_volume_of_a_standby() {
+    exchange_with(&install(POSTGRES, "by-ordinal", &postgres("local-path")), 1);
+}
+
+#[test]
+fn postgres_on_local_volumes() {
+    life_cycle(POSTGRES, &postgres("local-path"));
+}
+
+#[test]
+fn postgres_on_network_volumes() {
+    life_cycle(POSTGRES, &postgres("network"));
+}
+
+#[test]
+fn mysql_9_with_gtids() {
+    life_cycle(MYSQL, &by_ordinal("mysql", "network-zonal", &[]));
+}
+
+fn mysql_by_position(version: &str) {
+    load_image(&format!("mysql-conda:{version}"));
+    life_cycle(MYSQL, &mysql(version));
+}
+
+#[test]
+fn mysql_8_4_by_position() {
+    mysql_by_position("8.4");
+}
+
+#[test]
+fn mysql_8_0_by_position() {
+    mysql_by_position("8.0");
+}
+
+#[test]
+fn mysql_5_7_by_position() {
+    mysql_by_position("5.7");
+}
+
+#[test]
+fn mariadb_with_writable_replicas_without_a_binary_log() {
+    life_cycle(MARIADB, &mariadb());
+}
+
+#[test]
+fn redis_with_roles_in_its_options() {
+    life_cycle(REDIS, &redis("network"));
+}
+
+#[test]
+fn valkey_with_roles_on_its_volumes() {
+    let changes = [
+        ("library/redis:7", "valkey/valkey:8"),
+        ("'appendonly yes'", "'appendonly yes' 'repl-timeout 8' 'repl-ping-replica-period 1'"),
+    ];
+    life_cycle(VALKEY, &by_ordinal("redis", "local-path", &changes));
+}
+
+/// The run is killed at each step and resumed. Then one is killed at each step that can be undone, and undone.
+fn killed_at_every_step(engine: Engine, manifest: &str) {
+    let db = install(engine, "killed", manifest);
+    let before = [0, 1].map(|ordinal| volume_of(&db, ordinal));
+    db.kill_at_every_step("promote SET --to 1");
+    assert_eq!([1, 0].map(|ordinal| volume_of(&db, ordinal)), before);
+    assert_settled(&db, "killed at every step");
+
+    for step in ["fence", "delete pod/"] {
+        db.kill_at("promote SET --to 1", step);
+        db.run("undo SET");
+        assert_eq!([1, 0].map(|ordinal| volume_of(&db, ordinal)), before);
+        assert_settled(&db, &format!("an undo at \"{step}\""));
+    }
+}
+
+#[test]
+fn the_client_is_killed_with_postgres() {
+    killed_at_every_step(POSTGRES, &postgres("local-path"));
+}
+
+#[test]
+fn the_client_is_killed_with_mysql() {
+    killed_at_every_step(MYSQL, &mysql("9"));
+}
+
+#[test]
+fn the_client_is_killed_with_redis() {
+    killed_at_every_step(REDIS, &redis("local-path"));
+}
+
+/// The node of the candidate is cordoned too late for the plan.
+#[test]
+fn a_primary_that_cannot_start_with_the_other_volumes_returns_to_its_own() {
+    let db = install(POSTGRES, "way-back", &postgres("local-path"));
+    let (own, node) = (volume_of(&db, 0), db.node_of(1));
+    db.kill_at("promote SET --to 1", "delete pod/db-1");
+    let cordoned = node.uncordoned_at_end();
+    db.kubectl(&format!("cordon {}", node.name));
+    assert_eq!(db.try_run("resume SET --timeout 15s").code, 5);
+    let refused = db.try_run("undo SET");
+    assert!(refused.code == 4 && refused.stderr.contains("--volume old"), "{refused:?}");
+    let undone = db.run("undo SET --volume old");
+    assert_eq!(volume_of(&db, 0), own);
+    db.until_written(1);
+    drop(cordoned);
+    db.rebuild_as_printed(&undone.stderr);
+    assert_settled(&db, "the way back");
+}
+
+/// As before maintenance: the node of the primary takes no new pods.
+#[test]
+fn the_primary_leaves_a_cordoned_node_and_the_candidate_rejoins_later() {
+    let db = install(POSTGRES, "cordoned", &postgres("local-path"));
+    let node = db.node_of(0);
+    let cordoned = node.uncordoned_at_end();
+    db.kubectl(&format!("cordon {}", node.name));
+    let done = db.run("promote SET --to 2");
+    db.until_written(1);
+    drop(cordoned);
+    let (rejoin, _) = db.type_command(&db.printed(&done.stderr, "--to db-0").expect("a way to rejoin"));
+    assert_eq!(rejoin.code, 0, "{rejoin:?}");
+    assert_settled(&db, "a rejoin");
+}
+
+#[test]
+fn an_undo_needs_no_candidate_whose_pod_is_deleted_during_its_promotion() {
+    let db = install(POSTGRES, "no-candidate", &postgres("local-path"));
+    db.kill_at("promote db --to 1", "promote the data");
+    db.kubectl("delete pod db-1");
+    let undo = db.run("undo db");
+    db.until_written(1);
+    db.rebuild_as_printed(&undo.stderr);
+    assert_settled(&db, "an undo without the candidate");
+}
+
+#[test]
+fn a_new_template_blocks_neither_a_failover_nor_the_rebuild_of_the_only_standby() {
+    let db = install(POSTGRES, "two-members", &postgres("local-path"));
+    db.run("scale-down db --replicas 2 --delete-pvcs");
+    db.move_client_to(1);
+    let node = db.node_to_fail();
+    let dead = node.kill();
+    node.until_down();
+    db.kubectl("rollout restart statefulset db");
+    let (failover, _) = db.type_command(&db.suggested("--failover"));
+    db.rebuild_as_printed(&failover.stderr);
+    drop(dead);
+    db.kubectl("rollout status statefulset db --timeout=200s");
+    db.namespace.until_ready("db", 2);
+    db.run("scale-up db --replicas 3");
+    assert_settled(&db, "a rebuild during a rollout");
+}
+
+#[test]
+fn a_failover_measures_the_loss_on_a_network_volume_first() {
+    let db = install(POSTGRES, "measured", &postgres("network"));
+    db.move_client_to(1);
+    let node = db.node_to_fail();
+    let dead = node.kill();
+    node.until_down();
+    let failover = db.run("promote db --failover --accept-loss 1MiB --allow node-off");
+    db.until_written(1);
+    db.rebuild_as_printed(&failover.stderr);
+    drop(dead);
+    assert_settled(&db, "a measured failover");
+}
