@@ -9,8 +9,7 @@ use crate::commands::change::{Change, run_id};
 use crate::commands::plan_input::PlanInput;
 use crate::commands::promote;
 use crate::failure::Failure;
-use crate::model::{Obstacle, Probe};
-use crate::model::{PodName, Rule, Snapshot, Workload};
+use crate::model::{Obstacle, PodName, Probe, Rule, Snapshot, Workload};
 use crate::plan::{Plan, Relocation, Stage, WorkloadRef};
 use crate::planner::{self, Migrate, Refusal, Situation};
 

@@ -84,7 +84,7 @@ pub(super) fn by_absence(situation: &Situation<'_>, parts: PlanParts<'_>) -> Vec
     let (from, volumes) = (&primary.name(), situation.bound_volumes(&primary.name()));
     let unchanged =
         Phase { on_failure: OnFailure::RollBack, on_interruption: OnInterruption::RollBack, ..Phase::default() };
-    let fence = failover::set_fence(from, &volumes, true);
+    let fence = exchange::fence_step(situation, from);
     let undo = Undo::Impossible { why: "the failover manager promotes another member".to_owned() };
     let stop = Step { requires: handover.may_stop, undo, ..exchange::delete_pod(situation, &primary.pod) };
     let why = format!("the failover manager may be promoting another member, and {from} would start as a primary");

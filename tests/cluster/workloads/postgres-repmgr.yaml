@@ -1,4 +1,4 @@
-# PostgreSQL under repmgrd, which elects a standby when the primary is gone. A member that finds a primary at its start clones it anew.
+# PostgreSQL under repmgrd, which elects a standby when the primary is gone. A member that finds a primary at its start re-clones it.
 apiVersion: v1
 kind: Service
 metadata: {name: db, labels: {app: db}}

@@ -156,7 +156,7 @@ fn has_gtids(server: &Server) -> bool {
     server.executed_gtids().is_some() && server.channels.iter().all(|channel| channel.by_gtid)
 }
 
-/// Where a replica without a source has stopped; `None` while it may go on. The texts of two positions have their order.
+/// Where a replica without a source has stopped; `None` while it may continue. The texts of two positions have their order.
 pub(super) fn final_position(channel: &Channel) -> Option<String> {
     let (file, offset) = channel.applied.as_ref().filter(|_| channel.is_idle && !channel.is_receiving())?;
     Some(format!("{file}:{offset:010}"))

@@ -70,7 +70,7 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
         objections: eligibility::manager_objections(switchover),
         summary: "no data loss; writes pause until repmgrd, and then a proxy, have noticed that the primary is down"
             .to_owned(),
-        interim_notes: vec![format!("the start script of {primary} may clone it anew")],
+        interim_notes: vec![format!("the start script of {primary} may re-clone it")],
         before: daemons.chain(backend).chain([prefer]).collect(),
         promote: vec![elected],
         after: [restored].into_iter().chain(followed).collect(),
