@@ -14,10 +14,11 @@ use crate::engine::{AcceptedLoss, SwitchoverPath};
 use crate::execute::effects::network_policies;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{Journals, StoredRuns};
-use crate::model::{NodeName, Objection, PodName, Rule, Snapshot, Workload, parse_ordinal};
+use crate::model::{NodeName, Objection, PodName, Snapshot, Workload, parse_ordinal};
 use crate::plan::{Effect, Plan, Step, Timeout, WorkloadRef};
 use crate::planner::{
-    Candidate, Promote, Refusal, Situation, candidates, measure_data_loss, promote, promoted_set, repair,
+    Candidate, Promote, Refusal, Situation, candidates, is_step_down, measure_data_loss, no_replica, promote,
+    promoted_set, repair, transfer,
 };
 use crate::{collect, view};
 
@@ -129,6 +130,14 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         step_timeout: args.step_timeout.map(to_timeout),
     };
     let command = PromoteCommand { change: &change, input: &input, criteria: &criteria, request: &request };
+    if is_step_down(&command.situation(&snapshot)?) {
+        let build_plan = async || {
+            let (snapshot, now) = (input.read(context, &cluster, &criteria).await?, (context.now)());
+            let plan = transfer(&command.situation(&snapshot)?, requested.as_ref(), &request, run_id(now), now);
+            plan.map_err(|refusal| change.refusal_failure(&refusal))
+        };
+        return change.plan_and_run(WorkloadRef::of(workload), build_plan).await;
+    }
     if let Some(to) = command.member_to_repair(&snapshot, &runs, requested.as_ref())? {
         let changed = || Failure::refused("the roles have changed; run the command again");
         let build_plan = async || {
@@ -260,6 +269,10 @@ impl PromoteCommand<'_> {
             ui.status(&format!("{to} is already the primary: nothing to do"));
             return Ok(None);
         }
+        if let Some(to) = requested.filter(|to| situation.is_leader(to)) {
+            ui.status(&format!("{to} is already the leader: nothing to do"));
+            return Ok(None);
+        }
         if requested.is_none() && situation.is_sharded() {
             return Err(Failure::new(FailureKind::Usage, "each shard has its own primary")
                 .hint("choose the replica to promote: --to POD"));
@@ -334,7 +347,7 @@ fn no_candidate_refusal(situation: &Situation<'_>, found: &[Candidate]) -> Refus
         }
     }
     if found.is_empty() {
-        objections.push(Rule::NoReplica.permanent("the database has no replica"));
+        objections.push(no_replica(situation));
     }
     Refusal { operation: format!("{}: no member can be promoted", situation.display()), objections }
 }

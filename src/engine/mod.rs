@@ -17,6 +17,7 @@ mod restart;
 pub(crate) mod script;
 pub(crate) mod sections;
 pub(crate) mod shortage;
+mod transfer;
 pub(crate) mod unserved;
 pub(crate) mod voting_group;
 
@@ -39,6 +40,7 @@ pub(crate) use removal::RemovalMethod;
 pub use removal::{ProbeAnswers, Removal, RemovalRequest};
 pub use restart::{Maintenance, Restart};
 pub use shortage::blockers;
+pub use transfer::{LeaderTransfer, Leadership, Transfer, TransferRequest};
 
 /// A database engine: its characteristics, and functions of its module.
 pub struct Engine {
@@ -73,8 +75,7 @@ pub struct Engine {
     pub(crate) resync: Resync,
     /// Switchover and failover; `None` if `promote` does not support them.
     pub promoter: Option<Promoter>,
-    /// How to move leaders manually, as a sentence.
-    pub leader_transfer_hint: Option<&'static str>,
+    pub leader_transfer: LeaderTransfer,
 }
 
 /// How far the members are copies of each other.
@@ -133,12 +134,17 @@ impl Engine {
         removal: RemovalMethod::Manual("remove it with the engine's own commands first"),
         resync: Resync::Never("it is unknown whether an empty member resyncs from the others"),
         promoter: None,
-        leader_transfer_hint: None,
+        leader_transfer: LeaderTransfer::Unknown,
     };
 
     /// Whether it stands for a system that is not known, and so has no way to query roles.
     pub fn is_generic(&self) -> bool {
         self.name == Self::UNKNOWN.name
+    }
+
+    /// Whether `promote --to` can move the primary.
+    pub fn can_switch_over(&self) -> bool {
+        self.promoter.is_some() || matches!(self.leader_transfer, LeaderTransfer::ToCandidate(_))
     }
 
     /// Returns the evidence that the workload runs this engine.
@@ -204,6 +210,7 @@ impl Engine {
             RemovalMethod::Manual(_) | RemovalMethod::Steps(_) => None,
         };
         let verdict = verdict.or_else(|| self.conditions.iter().find_map(|judge| judge(check, answers)));
+        let verdict = verdict.or_else(|| condition::judge::<Leadership>(check, answers));
         verdict.unwrap_or_else(|| Verdict::broken(format!("{} has no check named {}", self.title, check.code)))
     }
 
@@ -211,12 +218,12 @@ impl Engine {
     ///
     /// Checks that are the same for all engines (managers, readiness, two primaries) are not done here.
     pub fn promotion(&self, answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
-        let why = match (&self.promoter, self.leader_transfer_hint) {
+        let why = match (&self.promoter, self.leader_transfer.hint()) {
             (Some(promoter), _) => return (promoter.plan)(answers, request),
             (None, Some(_)) => format!("{} has its own commands to move leaders", self.title),
             (None, None) => format!("it is unknown how to promote a member of {}", self.title),
         };
-        Promotion::none(why, "a promotion must rule out data loss", self.leader_transfer_hint)
+        Promotion::none(why, "a promotion must rule out data loss", self.leader_transfer.hint())
     }
 
     /// Plans how a member with empty volumes gets its data. Whether the others have all of it is not checked here.

@@ -37,7 +37,7 @@ pub struct FailoverManager {
     /// Whether it decides in this database. A failed primary that restarts then need not be fenced.
     pub is_active: fn(&ProbeAnswers<'_>) -> bool,
     /// Whether it also decides if an operator has created the StatefulSet.
-    pub overrules_operator: bool,
+    pub overrules_operator: fn(&Workload) -> bool,
     /// Refuses a promotion because a failover manager that cannot be asked decides the roles.
     pub check_no_other: fn(&ProbeAnswers<'_>) -> Option<Objection>,
     /// Returns the checks that it is not about to replace a primary. Only then may the fence of an abandoned run end.
@@ -51,7 +51,7 @@ pub struct FailoverManager {
 impl FailoverManager {
     pub(crate) const NONE: Self = Self {
         is_active: |_| false,
-        overrules_operator: false,
+        overrules_operator: |_| false,
         check_no_other: |_| None,
         stays_primary: |_| Vec::new(),
         forget_former_pods: |_, _| Vec::new(),

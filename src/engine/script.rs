@@ -27,7 +27,7 @@ pub(crate) fn change_argv(script: &str, args: &[&str]) -> Vec<String> {
 
 /// The functions that filter lines, if a script calls one.
 fn line_functions(script: &str) -> &'static str {
-    if ["values_of ", "values_after ", "shorten "].iter().any(|call| script.contains(call)) {
+    if ["values_of ", "values_after ", "lines_like ", "escaped ", "shorten "].iter().any(|call| script.contains(call)) {
         include_str!("lines.sh")
     } else {
         ""

@@ -11,7 +11,7 @@ use crate::engine::fingerprint::Fingerprint;
 use crate::engine::peers::{self, Peer};
 use crate::engine::script::single_probe;
 use crate::engine::sections::Sections;
-use crate::engine::{Engine, RemovalMethod, Resync, probed};
+use crate::engine::{Engine, LeaderTransfer, RemovalMethod, Resync, probed};
 use crate::model::{Known, Needs, Objection, Part, PartCopy, Pod, ProbeOutput, Rule, Topology};
 use crate::phrase::{count, few};
 
@@ -38,8 +38,10 @@ export CLICKHOUSE_USER="${user:-default}" CLICKHOUSE_PASSWORD="$password"
 query() { clickhouse-client --connect_timeout 2 --query "$1"; }
 print_section version query 'SELECT version()' || {
   code=$?
-  if [ -z "$password" ] && query 'SELECT 1' 2>&1 </dev/null | grep -q -e AUTHENTICATION_FAILED -e REQUIRED_PASSWORD; then
-    no_credentials "the container has no CLICKHOUSE_PASSWORD"
+  if [ -z "$password" ]; then
+    case $(query 'SELECT 1' 2>&1 </dev/null) in
+      *AUTHENTICATION_FAILED* | *REQUIRED_PASSWORD*) no_credentials "the container has no CLICKHOUSE_PASSWORD" ;;
+    esac
   fi
   exit "$code"
 }
@@ -68,7 +70,7 @@ pub(super) const ENGINE: Engine = Engine {
     probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read: |_, pods, outputs| read(pods, outputs),
     removal: RemovalMethod::Manual(MANUAL_REMOVAL_HINT),
-    leader_transfer_hint: Some(
+    leader_transfer: LeaderTransfer::Manual(
         "every replica accepts writes: redirect clients in the proxy or load balancer in front of it",
     ),
     resync: Resync::Never("tables that are not replicated would be lost"),

@@ -7,7 +7,7 @@ use crate::engine::fingerprint::Fingerprint;
 use crate::engine::peers::{self, Peer};
 use crate::engine::script::single_probe;
 use crate::engine::sections::Sections;
-use crate::engine::{AdditionMethod, Engine, Joining, RemovalMethod, Resync, probed};
+use crate::engine::{AdditionMethod, Engine, Joining, LeaderTransfer, RemovalMethod, Resync, probed};
 use crate::model::{Known, Objection, Pod, ProbeOutput, Rule, Topology};
 
 /// How a workload is recognised as MinIO.
@@ -42,13 +42,14 @@ echo '# end'
 pub(super) const ENGINE: Engine = Engine {
     name: ID,
     title: "MinIO",
+    is_verified: true,
     recognition: &FINGERPRINT,
     probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read: |_, pods, outputs| read(pods, outputs),
     removal: RemovalMethod::Manual(
         "a pool cannot shrink; only a whole one can be removed, if there is another: `mc admin decommission start ALIAS POOL`",
     ),
-    leader_transfer_hint: Some(
+    leader_transfer: LeaderTransfer::Manual(
         "every server accepts all requests: redirect clients in the proxy or load balancer in front of it",
     ),
     resync: Resync::Never("healing an empty MinIO server has not been tested"),

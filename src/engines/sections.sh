@@ -4,7 +4,11 @@ print_section() {
   shift
   output=$("$@" </dev/null) && printf '# %s\n%s\n' "$section_name" "$output"
 }
-# Prints the value of a flag (--NAME=VALUE) of the processes in this container.
+# Prints the arguments of the processes in this container, one in each line.
+arguments() { cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' '\n'; }
+# Prints the value of the first flag --NAME=VALUE or -NAME=VALUE among them.
 flag() {
-  cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' '\n' | sed -n "s/^--*$1=//p" | head -n 1
+  arguments | while IFS= read -r argument; do
+    case $argument in "--$1="* | "-$1="*) printf '%s\n' "${argument#*=}" && break ;; esac
+  done
 }

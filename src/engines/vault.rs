@@ -13,9 +13,15 @@ use crate::engine::probed::{self, ProbedPod, ProbedPods};
 use crate::engine::script::{change_argv, single_probe};
 use crate::engine::sections::Sections;
 use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VoterRemoval, VotingGroup, VotingMember, host};
-use crate::engine::{AdditionMethod, Engine, Joining, RemovalMethod, Resync};
-use crate::model::{Call, Code, Command, Finding, Known, Pod, PodName, ProbeOutput, Severity, Topology, Workload};
-use crate::phrase::command;
+use crate::engine::{
+    AdditionMethod, Engine, Joining, LeaderTransfer, Leadership, MemberServer, ProbeAnswers, RemovalMethod, Restart,
+    Resync, Transfer, TransferRequest,
+};
+use crate::model::{
+    Call, Code, Command, Finding, Known, Objection, Pod, PodName, ProbeOutput, Role, Rule, Severity, Topology, Workload,
+};
+use crate::phrase::{command, kubectl};
+use crate::plan::{Effect, Step, Timeout, Undo};
 
 /// How a workload is recognised as Vault.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -31,27 +37,36 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 /// Name of the engine and ID of the probe.
 const ID: &str = "vault";
 
-/// Without arguments it queries the server; with the ID of a peer it removes this peer.
-const SCRIPT: &str = concat!(
-    include_str!("sections.sh"),
-    r#"
+/// Defines `$server`, the program of this container, and `state`, whose exit code would be 2 if the server is sealed.
+const CLIENT: &str = r#"
 server=vault
 if command -v bao >/dev/null 2>&1; then server=bao; fi
-if [ $# -gt 0 ]; then
-  attempt "$server" operator raft remove-peer "$1"
-  ok
-fi
-# The exit code is 2 if the server is sealed.
 state() { "$server" status -format=json || [ $? = 2 ]; }
+"#;
+
+const PROBE: &str = concat!(
+    include_str!("sections.sh"),
+    r#"
 printf '# program\n%s\n' "$server"
 print_section status state || exit
+status=$output
 print_section peers "$server" operator raft list-peers -format=json
+case $status in *'"is_self": true'*) print_section capabilities "$server" token capabilities sys/step-down ;; esac
 echo '# end'
 "#
 );
 
+/// Sent to a standby, the command would depose whichever server is active.
+const STEP_DOWN_SCRIPT: &str = r#"
+attempt state
+case $output in *'"is_self": true'*) attempt "$server" operator step-down ;; esac
+ok
+"#;
+
 operations! {
-    REMOVE_PEER = "vault.remove-peer" (Text) => |args| change_argv(SCRIPT, args);
+    REMOVE_PEER = "vault.remove-peer" (Text)
+        => |args| change_argv(&[CLIENT, "attempt \"$server\" operator raft remove-peer \"$1\"\nok"].concat(), args);
+    STEP_DOWN = "vault.step-down" () => |args| change_argv(&[CLIENT, STEP_DOWN_SCRIPT].concat(), args);
 }
 
 /// The entry in `ENGINES`.
@@ -59,7 +74,7 @@ pub(super) const ENGINE: Engine = Engine {
     name: ID,
     title: "Vault",
     recognition: &FINGERPRINT,
-    probes: |_, _, container| single_probe(ID, container, SCRIPT),
+    probes: |_, _, container| single_probe(ID, container, &[CLIENT, PROBE].concat()),
     read,
     // An active server steps down by itself when it is stopped.
     removal: RemovalMethod::Voter(VoterRemoval {
@@ -68,7 +83,9 @@ pub(super) const ENGINE: Engine = Engine {
         command: |member| REMOVE_PEER.with(&[&member.id]),
         stale_volume_reason: Some("a removed peer can rejoin only with an empty volume"),
     }),
-    leader_transfer_hint: Some("run `vault operator step-down` in the active server's pod: the others elect a new one"),
+    leader_transfer: LeaderTransfer::StepDown(transfer),
+    restart: Restart { drain, ..Restart::PLAIN },
+    is_verified: true,
     resync: Resync::Never("a server with an empty volume must be joined and unsealed manually"),
     role_probes: &[ID],
     operations: OPERATIONS,
@@ -142,6 +159,8 @@ struct Answer {
     program: &'static str,
     status: Status,
     peers: Result<Peers, String>,
+    /// Whether it is the active server, and the token of its container may make it step down.
+    can_step_down: bool,
 }
 
 impl Answer {
@@ -157,8 +176,45 @@ impl Answer {
         } else {
             sections.json("peers")
         };
-        Ok(Self { program, status, peers })
+        let can_step_down =
+            sections.text("capabilities").is_ok_and(|list| list.contains("root") || list.contains("sudo"));
+        Ok(Self { program, status, peers, can_step_down })
     }
+}
+
+/// The step-down of the active server; `None` for another one, or without a token for that.
+fn step_down(answers: &ProbeAnswers<'_>, server: &MemberServer) -> Option<Effect> {
+    answers.parse(Answer::read).answer_of(&server.pod.name).ok().filter(|answer| answer.can_step_down)?;
+    Some(server.command(format!("make {} step down (operator step-down)", server.pod.name), STEP_DOWN.with(&[])))
+}
+
+fn transfer(answers: &ProbeAnswers<'_>, request: &TransferRequest<'_>) -> Result<Transfer, Objection> {
+    let effect = step_down(answers, &request.leader).ok_or_else(|| {
+        let (pod, program) =
+            (&request.leader.pod.name, answers.parse(Answer::read).servers().next().map_or("vault", |one| one.program));
+        let login = kubectl("exec -it -n {} {} -- {} login", &[&request.workload.meta.namespace, pod, &program]);
+        Rule::NotQueried
+            .permanent(format!("{pod} has no token with sudo on sys/step-down"))
+            .hint(format!("log in there: `{login}`"))
+    })?;
+    Ok(Transfer {
+        summary: "no data loss; requests fail for about two seconds",
+        notes: Vec::new(),
+        before: Vec::new(),
+        effect,
+    })
+}
+
+/// After a stop signal alone, the election sometimes takes half a minute. Without a token, or a standby, that has to do.
+fn drain(answers: &ProbeAnswers<'_>, server: &MemberServer) -> Option<Step> {
+    answers.topology.members.iter().find(|member| member.role == Known::Value(Role::Peer) && !member.is_leader)?;
+    let undo = Undo::NotNeeded { why: "clients follow the active server".to_owned() };
+    Some(Step::observed(
+        step_down(answers, server)?,
+        Leadership::IsLed.check(&server.pod.name),
+        undo,
+        Timeout::seconds(60),
+    ))
 }
 
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {

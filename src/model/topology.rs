@@ -144,6 +144,11 @@ impl Topology {
         (workload.database.is_some() || self.is_peer_cluster()) && self.has_several_clusters()
     }
 
+    /// The members that are the primary, or the leader of their peers.
+    pub fn leaders(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|member| member.is_leader || member.role == Known::Value(Role::Primary))
+    }
+
     /// The members that report the primary role.
     pub fn primaries(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|member| member.role == Known::Value(Role::Primary))

@@ -136,6 +136,8 @@ pub enum Goal {
         /// Whether it is a failover, which discards the unreplicated transactions on the volumes of the primary.
         failover: bool,
     },
+    /// Make the leader step down, so that the others elect one.
+    StepDown { pod: PodName },
     /// Migrate a member to another node.
     Migrate {
         pod: PodName,
@@ -196,6 +198,7 @@ impl std::fmt::Display for Goal {
             Self::Exchange { primary, candidate, failover } => {
                 write!(f, "{} {primary} <-> {candidate}", if *failover { "failover" } else { "promote" })
             }
+            Self::StepDown { pod } => write!(f, "step down {pod}"),
             Self::Cleanup => write!(f, "cleanup"),
             Self::Restart { pod } => write!(f, "restart {pod}"),
             Self::Rollout { held: true } => write!(f, "hold rollout"),
@@ -222,8 +225,10 @@ pub struct Confirmation {
 #[serde(rename_all = "camelCase")]
 pub struct AbsentMember {
     pub pod: PodName,
-    /// The node that is down, if that is the reason.
+    /// The node that is down or cordoned, if that is the reason.
     pub node: Option<NodeName>,
+    #[serde(default)]
+    pub is_cordoned: bool,
     /// Otherwise a failover manager makes it a replica when it returns.
     pub is_fenced: bool,
 }

@@ -96,8 +96,6 @@ pub enum PlannedState {
     Replica,
     /// It is the primary, and the user has confirmed the downtime.
     Primary,
-    /// It is the primary, and this step ends that.
-    SteppingDown,
     /// It is not the primary, and the engine's steps that take it out of service are done.
     Drained,
 }

@@ -35,7 +35,10 @@ pub use checks::{current_pod, data_loss_probe, judge, possible_other_primary, wr
 pub use migrate::{
     Cleanup, Migrate, Strategy, choose_volume, cleanup, members_with_leftovers, migrate, migration_state,
 };
-pub use promote::{Candidate, Promote, candidates, measure_data_loss, promote, promoted_set, repair};
+pub use promote::{
+    Candidate, Promote, candidates, is_step_down, measure_data_loss, no_replica, promote, promoted_set, repair,
+    transfer,
+};
 pub use resize::{
     ContainerResize, ContainerSizes, Quota, check_fit, check_quotas, plan_recreation, resize_containers, storage_notes,
     usage_probe,

@@ -134,6 +134,12 @@ impl<'a> Situation<'a> {
         self.database.rows.len() == 1 && self.topology.members_without_pod.value().is_none_or(Vec::is_empty)
     }
 
+    /// Whether a member is the only leader of its peers, and that is the role which `promote` gives.
+    pub fn is_leader(&self, member: &PodName) -> bool {
+        self.engine.can_switch_over()
+            && self.topology.leaders().map(|leader| (&leader.pod, leader.is_leader)).eq([(member, true)])
+    }
+
     /// Whether a member is the primary.
     pub fn is_primary(&self, pod: &PodName) -> bool {
         self.topology.primaries().any(|member| member.pod == *pod)

@@ -18,6 +18,7 @@ pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan,
         Goal::ScaleDown { .. }
         | Goal::Promote { .. }
         | Goal::Exchange { .. }
+        | Goal::StepDown { .. }
         | Goal::Migrate { .. }
         | Goal::Restart { .. } => !engine.is_verified,
         Goal::ScaleUp { .. } if plan.steps().any(|step| matches!(step.effect, Effect::RunHelperPod(_))) => {

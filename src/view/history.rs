@@ -66,6 +66,7 @@ fn operation(goal: &Goal) -> String {
         | Goal::ScaleUp { .. }
         | Goal::Promote { .. }
         | Goal::Exchange { .. }
+        | Goal::StepDown { .. }
         | Goal::Migrate { .. }
         | Goal::Restart { .. }
         | Goal::Rollout { .. }

@@ -78,7 +78,7 @@ fn draw_risks(out: &mut String, plan: &Plan, screen: &Screen) {
 pub fn ways_back(plan: &Plan, screen: &Screen) -> String {
     let (mut out, set) = (String::new(), &plan.workload);
     let Some(to) = plan.goal.new_primary() else { return out };
-    for AbsentMember { pod, node, is_fenced } in &plan.absent {
+    for AbsentMember { pod, node, is_cordoned, is_fenced } in &plan.absent {
         let state = if *is_fenced { "is fenced, and its volume is kept" } else { "becomes a replica when it returns" };
         out.push('\n');
         Paragraph {
@@ -90,8 +90,15 @@ pub fn ways_back(plan: &Plan, screen: &Screen) -> String {
         }
         .write(&mut out, screen);
         // Without a node to wait for, the way that keeps the old data is the only one shown.
-        let back = node.as_ref().filter(|_| *is_fenced).map(|node| format!("if {node} comes back"));
-        let gone = if node.is_some() { "if it is gone" } else { "give it a new one" }.to_owned();
+        let back = node.as_ref().filter(|_| *is_fenced).map(|node| {
+            if *is_cordoned { format!("once {node} is uncordoned") } else { format!("if {node} comes back") }
+        });
+        let gone = match (node, is_cordoned) {
+            (None, _) => "give it a new one",
+            (Some(_), true) => "to leave that node",
+            (Some(_), false) => "if it is gone",
+        }
+        .to_owned();
         let rejoin = Request::Promote { database: set.name.clone(), to: Some(to.clone()) };
         let width = back.as_ref().unwrap_or(&gone).len();
         for (condition, request) in
@@ -185,7 +192,9 @@ fn headline(plan: &Plan) -> String {
         Goal::Migrate { pod, to: None, empty: true, .. } => format!("rebuild {pod} with new volumes"),
         Goal::Migrate { pod, from, to: None, .. } => format!("migrate {pod} and its volumes off {from}"),
         Goal::Cleanup => "clean up after migrations and rebuilds".to_owned(),
-        Goal::Restart { .. } | Goal::Resize(_) | Goal::Snapshot | Goal::Rollout { .. } => plan.goal.to_string(),
+        Goal::StepDown { .. } | Goal::Restart { .. } | Goal::Resize(_) | Goal::Snapshot | Goal::Rollout { .. } => {
+            plan.goal.to_string()
+        }
         Goal::Undo { of } => format!("undo run {of}"),
     };
     let headline =

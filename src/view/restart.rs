@@ -112,6 +112,7 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
         }
         Goal::Promote { .. }
         | Goal::Exchange { .. }
+        | Goal::StepDown { .. }
         | Goal::Rollout { .. }
         | Goal::Resize(_)
         | Goal::Snapshot

@@ -24,13 +24,13 @@ fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
-fn find(directory: &Path, files: &mut Vec<PathBuf>) {
+fn find(directory: &Path, extension: &str, files: &mut Vec<PathBuf>) {
     let mut entries: Vec<PathBuf> = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect();
     entries.sort();
     for entry in entries {
         if entry.is_dir() {
-            find(&entry, files);
-        } else if entry.extension().is_some_and(|end| end == "rs") {
+            find(&entry, extension, files);
+        } else if entry.extension().is_some_and(|end| end == extension) {
             files.push(entry);
         }
     }
@@ -38,7 +38,7 @@ fn find(directory: &Path, files: &mut Vec<PathBuf>) {
 
 fn files(directory: &str) -> Vec<File> {
     let mut paths = Vec::new();
-    find(&root().join(directory), &mut paths);
+    find(&root().join(directory), "rs", &mut paths);
     paths
         .into_iter()
         .map(|path| {
@@ -174,6 +174,25 @@ fn each_dependency_is_used_in_one_module() {
     // It detects a suspend, during which tokio's clock stops.
     readers.retain(|reader| !reader.starts_with("src/cluster/stopwatch.rs"));
     report(&readers, "the current time is passed as a parameter");
+}
+
+/// Hardened images do not have them. The tools of Kafka need two of them anyway, and only awk can read the configuration of NATS.
+#[test]
+fn scripts_use_neither_grep_nor_sed_nor_awk() {
+    let mut paths = Vec::new();
+    find(&root().join("src/engines"), "sh", &mut paths);
+    paths.retain(|path| !path.parent().unwrap().ends_with("kafka") && !path.ends_with("nats/client.sh"));
+    assert!(paths.len() > 100);
+    let mut offenders = Vec::new();
+    for path in paths {
+        let script = std::fs::read_to_string(&path).unwrap();
+        let code = script.lines().filter(|line| !line.trim_start().starts_with('#'));
+        let mut words = code.flat_map(|line| line.split(|letter: char| !letter.is_ascii_alphabetic()));
+        offenders.extend(
+            words.find(|word| ["grep", "sed", "awk"].contains(word)).map(|word| format!("{}: {word}", path.display())),
+        );
+    }
+    report(&offenders, "use the functions of lines.sh");
 }
 
 /// Text between backticks is either one placeholder, or has none.

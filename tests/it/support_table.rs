@@ -7,6 +7,7 @@ use kubectl_stateful::engines::{ENGINES, by_name};
 
 /// The index of the column `scale-down`, not counting the engine's column.
 const SCALE_DOWN: usize = 3;
+const MIGRATE: usize = 5;
 
 fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
@@ -64,7 +65,7 @@ fn cell_error(text: &str, engine: &str, cell: &str) -> Option<String> {
         let is_recorded = folders(&format!("tests/data/{engine}")).iter().any(|folder| is_version(folder));
         return (!is_recorded).then(|| "the recording is missing in tests/data".to_owned());
     }
-    let known = ["documented", "by hand", "refused", "not tried", "-"].contains(&cell);
+    let known = ["documented", "by hand", "refused", "not needed", "not tried", "-"].contains(&cell);
     (!known).then(|| "it has a value that docs/support.md does not explain".to_owned())
 }
 
@@ -85,7 +86,8 @@ fn the_table_lists_every_engine_and_every_cell_has_evidence() {
 fn only_engines_with_a_live_scale_down_test_count_as_verified() {
     let text = read("docs/support.md");
     for (engine, cells) in rows(&text) {
-        assert_eq!(by_name(engine).unwrap().is_verified, is_live(cells[SCALE_DOWN]), "{engine}");
+        let proof = if cells[SCALE_DOWN] == "refused" { cells[MIGRATE] } else { cells[SCALE_DOWN] };
+        assert_eq!(by_name(engine).unwrap().is_verified, is_live(proof), "{engine}");
     }
 }
 
@@ -107,7 +109,8 @@ fn the_readme_promises_changes_without_a_flag_only_for_verified_engines() {
             |line: &&str| line.split(['|', ',']).any(|name| engine.title.split(", ").next() == Some(name.trim()));
         let line = table(&readme).into_iter().find(lists).unwrap_or_else(|| panic!("{} is missing", engine.title));
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
-        assert_eq!((cells[3] == "yes", cells[4] != "-"), (engine.is_verified, engine.promoter.is_some()), "{line}");
+        let can_promote = engine.promoter.is_some() || engine.leader_transfer.planner().is_some();
+        assert_eq!((cells[3].starts_with("yes"), cells[4] != "-"), (engine.is_verified, can_promote), "{line}");
     }
 }
 

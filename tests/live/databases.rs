@@ -23,6 +23,7 @@ fn postgresql_in_two_statefulsets_is_switched_over_and_scaled_down_as_one_databa
     assert_eq!(service_target(&namespace), "db-read-1");
     writer.until_more();
     namespace.refuses(&["scale-down", "db-read", "--by", "1"], &["db-read-1 is the primary"]);
+    namespace.refuses(&["scale-down", "db", "--replicas", "0", "--to-zero"], &["may wait for db-0 when they start"]);
     namespace.changes(&["promote", "db", "--to", "db-0", "--yes"]);
     writer.until_more();
     assert_nothing_lost(&namespace, "db-0", &writer.end());

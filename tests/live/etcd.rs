@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::failover::{freeze, thaw};
 use crate::migrate::migrate_member;
 use crate::restart::restart;
-use crate::support::{Namespace, codes, eventually, finding, proves, row, rows, run_suggestion, short, workload};
+use crate::support::{Namespace, codes, finding, proves, row, rows, run_suggestion, short, workload};
 
 /// Whether there are three voting members, each of them safe to stop.
 pub(crate) fn is_healthy(report: &Value) -> bool {
@@ -51,18 +51,10 @@ fn etcdctl(namespace: &Namespace, pod: &str, words: &[&str]) -> String {
 
 /// Makes the last member the leader, so that its removal has to move the leader first.
 fn make_the_last_one_the_leader(namespace: &Namespace) {
-    let members = etcdctl(namespace, "etcd-0", &["member", "list"]);
-    let id = members.lines().find(|line| line.contains(" etcd-2,")).and_then(|line| line.split(',').next());
-    let id = id.unwrap_or_else(|| panic!("no etcd-2 in {members}"));
-    eventually("etcd-2 as the leader", || {
-        let report = namespace.report("etcd", &[]);
-        let leader = rows(&report).iter().find(|row| row["shownAs"] == "leader").and_then(|row| row["pod"].as_str());
-        match leader {
-            Some("etcd-2") => Ok(()),
-            Some(pod) => Err(namespace.exec(pod, &["etcdctl", "move-leader", id]).combined()),
-            None => Err(short(&report)),
-        }
-    });
+    for to in ["etcd-1", "etcd-2"] {
+        namespace.changes(&["promote", "etcd", "--to", to, "--yes"]);
+        assert_eq!(etcdctl(namespace, to, &["endpoint", "status"]).split(", ").nth(4), Some("true"), "{to} leads");
+    }
 }
 
 #[test]
@@ -85,15 +77,12 @@ fn a_member_without_a_shell_is_migrated(namespace: &Namespace) {
     namespace.screen("etcd");
     let no_shell = namespace.exec("etcd-0", &["sh", "-c", "true"]);
     assert_ne!(no_shell.code, 0, "the image must not have a shell");
-    namespace.refuses(&["promote", "etcd", "--to", "1"], &["etcd has no primary", "etcdctl move-leader ID"]);
-    proves("status works without a shell in the image; no member is promoted");
+    proves("status works without a shell in the image");
 
     for number in 0..10 {
         etcdctl(namespace, "etcd-1", &["put", &format!("shop/{number}"), "kept"]);
     }
-    let stopped = namespace.stateful(&["migrate", "etcd-1", "--yes"]);
-    assert!(stopped.code == 5 && stopped.stderr.contains("--helper-image"), "{stopped:?}");
-    namespace.changes(&["undo", "etcd", "--yes"]);
+    namespace.refuses(&["migrate", "etcd-1"], &["--helper-image"]);
     let done = migrate_member(namespace, "etcd-1", &["--helper-image", "docker.io/library/busybox:1"]);
     namespace.until("etcd", "three voting members", is_healthy);
     assert_eq!(etcdctl(namespace, "etcd-1", &["get", "shop/9", "--print-value-only"]), "kept\n");
@@ -139,10 +128,10 @@ fn the_removed_member_is_added_again(namespace: &Namespace) {
     proves(format!("a removed member does not start on its old volume, and the finding suggests `{typed}`"));
 
     let up = ["scale-up", "etcd", "--replicas", "3", "--delete-pvcs", "--yes"];
-    namespace.refuses(&up[..4], &["pass --delete-pvcs", "ETCD_INITIAL_CLUSTER_STATE=existing"]);
+    namespace.refuses(&up[..4], &["pass --delete-pvcs", "set --initial-cluster-state=existing in the pod template"]);
     // Two members have no quorum while one of them restarts.
-    namespace.patch("statefulset/etcd", r#"{"spec":{"updateStrategy":{"rollingUpdate":{"partition":2}}}}"#);
-    namespace.kubectl(&["set", "env", "statefulset/etcd", "ETCD_INITIAL_CLUSTER_STATE=existing"]).ok();
+    let partitioned = "  updateStrategy: {rollingUpdate: {partition: 2}}\n  replicas: 2";
+    namespace.apply(&workload("etcd").replace("state=new", "state=existing").replace("  replicas: 3", partitioned));
     namespace.changes(&up);
     namespace.until("etcd", "three voting members", is_healthy);
     assert_eq!(kept(namespace, "etcd-2"), "kept\n".repeat(10));

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::support::{
-    Database, Engine, MARIADB, MYSQL, POSTGRES, REDIS, VALKEY, codes, field, load_image, proves, short, workload,
+    Database, Engine, MARIADB, MYSQL, POSTGRES, REDIS, VALKEY, codes, eventually, field, load_image, proves, short,
+    workload,
 };
 
 /// A workload of the other tests as most people write it: without a Service for writes and without a declaration, and with these changes.
@@ -240,6 +241,9 @@ fn the_primary_leaves_a_cordoned_node_and_the_candidate_rejoins_later() {
     db.kubectl(&format!("cordon {}", node.name));
     let done = db.run("promote SET --to 2");
     db.until_written(1);
+    assert!(done.stderr.contains(&format!("once {} is uncordoned", node.name)), "{done:?}");
+    db.follow_suggestions(&["member-fenced"]);
+    assert_eq!(field(&format!("node/{}", node.name), "{.spec.unschedulable}"), "");
     drop(cordoned);
     let (rejoin, _) = db.type_command(&db.printed(&done.stderr, "--to db-0").expect("a way to rejoin"));
     assert_eq!(rejoin.code, 0, "{rejoin:?}");
@@ -255,6 +259,29 @@ fn an_undo_needs_no_candidate_whose_pod_is_deleted_during_its_promotion() {
     db.until_written(1);
     db.rebuild_as_printed(&undo.stderr);
     assert_settled(&db, "an undo without the candidate");
+}
+
+#[test]
+fn status_leads_out_of_an_exchange_that_was_abandoned_while_both_members_were_down() {
+    let db = install(POSTGRES, "abandoned", &postgres("local-path"));
+    db.kill_at("promote db --to 1", "delete pod/db-0");
+    db.run("undo db --abandon");
+    db.kubectl("delete pod db-0 db-1 --ignore-not-found");
+    eventually("no fenced member", || match db.follow_suggestions(&["member-fenced"]) {
+        0 if !codes(&db.report()).contains(&"member-fenced") => Ok(()),
+        _ => Err(short(&db.report())),
+    });
+    db.wait_for_members();
+    db.follow_suggestions(&["run-leftover"]);
+    assert_eq!(db.assert_healthy("an abandoned exchange"), "db-0");
+}
+
+#[test]
+fn a_role_label_of_the_primary_is_put_on_its_new_pod() {
+    let db = install(POSTGRES, "label", &postgres("local-path"));
+    db.kubectl("label pod db-0 role=primary");
+    exchange_with(&db, 1);
+    assert_eq!(db.namespace.field("pod/db-0", "{.metadata.labels.role}"), "primary");
 }
 
 #[test]

@@ -90,7 +90,7 @@ fn kafka_brokers_are_migrated_drained_and_added_again() {
 
 fn unsafe_changes_are_refused(namespace: &Namespace) {
     let promote = ["promote", "kafka", "--to", BROKER, LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
-    namespace.refuses(&promote, &["has no primary", "kafka-leader-election"]);
+    namespace.refuses(&promote, &["has no primary", "none is needed"]);
     let stuck = ["wide[0] already on all 2 brokers that would remain", "2 controllers would remain"];
     namespace.refuses(&scale_down("kafka-controller", &[]), &stuck);
     tool(namespace, BROKER, "topics", "--delete --topic wide");

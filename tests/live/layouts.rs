@@ -152,9 +152,12 @@ fn an_only_member_with_a_plain_pvc_is_restarted_migrated_and_resized_without_an_
 fn repmgrd_elects_the_candidate_in_a_switchover_and_in_a_restart() {
     load_image("repmgr:5");
     let db = Database::install(POSTGRES, "repmgr", |namespace| namespace.start(&workload("postgres-repmgr"), "db", 3));
-    db.run("promote db --to 2");
+    let write = "PGPASSWORD=not-a-secret psql -h db-haproxy -U postgres -c 'INSERT INTO written VALUES (1)'";
+    assert!(db.run("promote db --to 2").stderr.contains("test a write through db-haproxy"));
+    db.sh("db-1", write);
     assert_eq!(db.assert_healthy("a switchover"), "db-2");
     db.sh("db-2", r#"[ "$(psql -U postgres -d repmgr -Atc 'SELECT DISTINCT priority FROM repmgr.nodes')" = 100 ]"#);
     db.run("restart db");
+    db.sh("db-1", write);
     assert_ne!(db.assert_healthy("a restart"), "db-2");
 }

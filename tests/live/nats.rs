@@ -69,7 +69,7 @@ fn nats_servers_are_migrated_removed_and_added_again() {
 
 fn a_server_is_migrated(namespace: &Namespace) {
     let promote = ["promote", "nats", "--to", "1"];
-    namespace.refuses(&promote, &["NATS has no primary", "nats server cluster step-down"]);
+    namespace.refuses(&promote, &["NATS has no primary", "none is needed"]);
     set(namespace, "CREATE", "ORDERS", r#""num_replicas":3"#);
     write(namespace, "ORDERS");
     let done = migrate_member(namespace, "nats-1", &[]);

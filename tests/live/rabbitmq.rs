@@ -92,7 +92,7 @@ fn rabbitmq_nodes_are_migrated_drained_and_added_again() {
 
 fn a_node_is_removed_and_added_again(namespace: &Namespace) {
     let promote = ["promote", "mq", "--to", "1", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
-    namespace.refuses(&promote, &["has no primary", "rabbitmq-queues rebalance all"]);
+    namespace.refuses(&promote, &["has no primary", "none is needed"]);
     in_pod(namespace, "mq-2", &["queue", "declare", "lone", "classic"]);
     // The table of the delayed message plugin, which is no part of RabbitMQ.
     let delay = r#"register(delayed, spawn(fun() ->

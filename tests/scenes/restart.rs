@@ -346,14 +346,14 @@ fn no_member_is_restarted_with_a_template_that_may_reset_its_role() {
 }
 
 #[test]
-fn the_primary_of_mongodb_steps_down_before_its_restart() {
+fn the_primary_of_mongodb_hands_over_before_its_restart() {
     let scene = Scene::new("orders-mongo", "mongo:8.0", 3);
     let primary = Arc::new(Mutex::new(0));
     let elected = Arc::clone(&primary);
     scene.exec(move |_, call| {
         let mut primary = elected.lock().unwrap();
-        if call.args().first() == Some(&"step-down") {
-            *primary = 1;
+        if let Some(first) = call.args().first() {
+            *primary = usize::from(*first == "hold");
             return prints("done");
         }
         // The members swap their recordings, and their names in them.
@@ -366,8 +366,7 @@ fn the_primary_of_mongodb_steps_down_before_its_restart() {
         let all = ["hello", "status", "configuration", "version", "connections"].map(section);
         prints(sections(all.each_ref().map(|(name, text)| (*name, text.as_str()))))
     });
-    assert!(scene.run(&["restart", "orders-mongo", "--yes"]).expect_exit(4).contains("--unverified"));
-    scene.run(&["restart", "orders-mongo", "--unverified", "--yes"]).expect_exit(0);
+    scene.run(&["restart", "orders-mongo", "--yes"]).expect_exit(0);
     let evicted: Vec<String> = replaced(&scene);
     assert_eq!((evicted.last().unwrap().as_str(), evicted.len(), *primary.lock().unwrap()), ("orders-mongo-0", 3, 1));
 }

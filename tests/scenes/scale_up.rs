@@ -34,7 +34,7 @@ fn member(at: u32) -> Value {
 fn etcd(state: &str, listed: u32, replicas: u32) -> (Scene, Arc<Mutex<Vec<Value>>>) {
     let flag = format!("--initial-cluster-state={state}");
     let scene =
-        on_three_nodes(&include_str!("../cluster/workloads/etcd.yaml").replace("--initial-cluster-token=shop", &flag));
+        on_three_nodes(&include_str!("../cluster/workloads/etcd.yaml").replace("--initial-cluster-state=new", &flag));
     scale(&scene, "etcd", replicas);
     let members = Arc::new(Mutex::new((0..listed).map(member).collect::<Vec<_>>()));
     let shared = Arc::clone(&members);

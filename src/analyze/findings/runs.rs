@@ -117,6 +117,8 @@ fn fenced_member(
 ) -> Finding {
     let (pod, database) = (&ordinal.name, context.workload.name());
     let down = context.node_of(ordinal).filter(|node| !node.is_ready());
+    let cordoned = context.node_of(ordinal).filter(|node| node.unschedulable && ordinal.pinned_to().is_some());
+    let uncordon = cordoned.map(|node| context.change(Change::Uncordon(node.name())));
     let is_node_gone =
         context.index.has_read(Resource::Nodes) && ordinal.pinned_to().is_some() && context.node_of(ordinal).is_none();
     let evidence = down.map(|node| format!("node/{} {}", node.meta.name, nodes::down_since(context, &[node])));
@@ -132,7 +134,7 @@ fn fenced_member(
             uid: claim.meta.uid.clone(),
         })
     });
-    let others_respond = context.ordinals.iter().all(|other| other.name == *pod || topology.has_role(&other.name));
+    let others_respond = context.ordinals.iter().all(|other| other.is_fenced() || topology.has_role(&other.name));
     let promoter = crate::engines::recognise(context.workload, None).0.promoter.as_ref();
     let needs_rebuild = ordinal.claims.iter().filter_map(|pvc| pvc.claim).any(|claim| claim.is_exchanged)
         && promoter.is_some_and(|promoter| !promoter.rejoins_after_exchange);
@@ -144,6 +146,9 @@ fn fenced_member(
         Some(_) if down.is_some() || is_node_gone => finding
             .option("give it a new volume on another node", context.plugin(Request::Rebuild(pod.clone())))
             .option("or bring its node back; then it can rejoin", None),
+        Some(_) if uncordon.is_some() && !topology.has_role(pod) => finding
+            .option("if the work on its node is done, uncordon that; then it can rejoin", uncordon)
+            .option("or give it a new volume on another node", context.plugin(Request::Rebuild(pod.clone()))),
         Some(primary) if !topology.has_role(pod) => finding
             .option(
                 "let it rejoin, without its unreplicated data",

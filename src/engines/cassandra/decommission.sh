@@ -14,7 +14,7 @@ wrapper=
 deadline=$(($(date +%s) + 30))
 while [ "$(date +%s)" -lt "$deadline" ]; do
   sleep 1
-  case $(tail -n 1 "$log") in 'exit code 0') ;; 'exit code '*) grep -v '^exit code ' "$log" || true; failed ;; esac
+  case $(tail -n 1 "$log") in 'exit code 0') ;; 'exit code '*) text=$(cat "$log") && printf %s "${text%exit code *}"; failed ;; esac
   output=$(run_nodetool netstats) || continue
   exit_if_leaving
 done

@@ -19,7 +19,7 @@ use crate::engine::condition::judge;
 use crate::engine::fingerprint::{Fingerprint, Recognition};
 use crate::engine::probed::ProbedPod;
 use crate::engine::script::probe_argv;
-use crate::engine::{AdditionMethod, Copies, Engine, Evidence, Promoter, RemovalMethod};
+use crate::engine::{AdditionMethod, Copies, Engine, Evidence, LeaderTransfer, Promoter, RemovalMethod};
 use crate::engines::postgres;
 use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput, Role, Rule, Topology, Workload};
 use crate::phrase::{count, few};
@@ -130,7 +130,7 @@ pub(super) const ENGINE: Engine = Engine {
     read,
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<removal::NodeCheck>, judge::<postgres::RemovalCheck>, judge::<postgres::PromotionCheck>],
-    leader_transfer_hint: Some(
+    leader_transfer: LeaderTransfer::Manual(
         "every worker accepts writes for its own shards: move one with `SELECT citus_move_shard_placement(...)`",
     ),
     promoter: Some(Promoter {

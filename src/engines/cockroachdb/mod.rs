@@ -16,7 +16,7 @@ use crate::engine::fingerprint::Fingerprint;
 use crate::engine::peers::{self, Peer};
 use crate::engine::script::single_probe;
 use crate::engine::sections::Sections;
-use crate::engine::{AdditionMethod, Engine, FixedSettings, Joining, RemovalMethod, Resync, probed};
+use crate::engine::{AdditionMethod, Engine, FixedSettings, Joining, LeaderTransfer, RemovalMethod, Resync, probed};
 use crate::model::{Known, Objection, Part, PartCopy, Pod, ProbeOutput, Rule, Topology, Workload};
 use crate::phrase::{count, few};
 
@@ -44,7 +44,9 @@ pub(super) const ENGINE: Engine = Engine {
     read,
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::NodeState>>],
-    leader_transfer_hint: Some("each range has its own leaseholder: `cockroach node drain ID` moves those of a node"),
+    leader_transfer: LeaderTransfer::Manual(
+        "each range has its own leaseholder: `cockroach node drain ID` moves those of a node",
+    ),
     resync: Resync::Never("replication to an empty CockroachDB node has not been tested"),
     role_probes: &[ID],
     operations: removal::OPERATIONS,

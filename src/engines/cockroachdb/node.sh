@@ -1,14 +1,15 @@
 # Lists all nodes; with arguments, runs `cockroach node` with them.
 PATH=$PATH:/cockroach
 certs=$(flag certs-dir)
-rpc_port=$(flag listen-addr | sed -n 's/.*:\([0-9][0-9]*\)$/\1/p')
+port_of() { case $1 in *:*) case ${1##*:} in *[!0-9]*) ;; *) printf %s "${1##*:}" ;; esac ;; esac }
+rpc_port=$(port_of "$(flag listen-addr)")
 rpc_port=${rpc_port:-$(flag port)}
-sql_port=$(flag sql-addr | sed -n 's/.*:\([0-9][0-9]*\)$/\1/p')
+sql_port=$(port_of "$(flag sql-addr)")
 # `node status` uses SQL, the other commands use RPC. The operator gives them different ports.
 if [ $# -gt 0 ]; then port=$rpc_port; else port=${sql_port:-$rpc_port}; fi
 host=127.0.0.1:${port:-26257}
 node() {
-  if tr '\0' '\n' 2>/dev/null < /proc/1/cmdline | grep -q -e '--insecure'; then
+  if [ -n "$(tr '\0' '\n' 2>/dev/null </proc/1/cmdline | lines_like '*--insecure*')" ]; then
     cockroach node "$@" --host="$host" --insecure
   else
     cockroach node "$@" --host="$host" --certs-dir="${certs:-${COCKROACH_CERTS_DIR:-/cockroach/cockroach-certs}}"

@@ -13,7 +13,7 @@ use crate::engine::operation::Parameter::Text;
 use crate::engine::operation::operations;
 use crate::engine::probed::{self, ProbedPod, ProbedPods};
 use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VoterRemoval, VotingGroup, VotingMember, host};
-use crate::engine::{AdditionMethod, Engine, RemovalMethod, Resync};
+use crate::engine::{AdditionMethod, Engine, LeaderTransfer, RemovalMethod, Resync};
 use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput, Topology, Workload};
 
 /// How a workload is recognised as Consul.
@@ -54,7 +54,7 @@ pub(super) const ENGINE: Engine = Engine {
         command: |member| FORCE_LEAVE.with(&[&member.name]),
         stale_volume_reason: None,
     }),
-    leader_transfer_hint: Some(
+    leader_transfer: LeaderTransfer::Manual(
         "to move the leader anyway, run `consul operator raft transfer-leader` in a server's pod",
     ),
     resync: Resync::Never("resyncing an empty Consul server has not been tested"),

@@ -1,7 +1,7 @@
 # Sends a change to the local node: method $1, path $2, body $3.
 response=$(get "$base$2" "$1" "$3") || true
 status=$(printf '%s\n' "$response" | tail -n 1)
-text="status $status: $(printf '%s\n' "$response" | sed '$d')"
+text="status $status: $(printf %s "${response%"$status"}")"
 case $status in
   2??) ok ;;
   429) again "$text" ;;

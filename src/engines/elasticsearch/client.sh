@@ -28,7 +28,7 @@ get() {
     fi
     set -- -sk -g --noproxy '*' --connect-timeout 1 "$@"
     if [ -z "$password" ]; then curl "$@"; return; fi
-    printf '%s:%s' "$user" "$password" | sed 's/[\\"]/\\&/g; s/^/user = "/; s/$/"/' | curl -K - "$@"
+    printf 'user = "%s"' "$(escaped "$user:$password")" | curl -K - "$@"
   else
     CLIENT_USER=$user CLIENT_PASSWORD=$password python3 -c '
 import base64, os, ssl, sys, urllib.error, urllib.request as web

@@ -17,7 +17,7 @@ mod tests;
 
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
-use crate::engine::{AdditionMethod, Engine, Joining, Operations, RemovalMethod, Resync};
+use crate::engine::{AdditionMethod, Engine, Joining, LeaderTransfer, Operations, RemovalMethod, Resync};
 
 /// How a workload is recognised as etcd.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -40,10 +40,7 @@ pub(super) const ENGINE: Engine = Engine {
     read: topology::topology,
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::RemovalCheck>>, judge::<addition::AdditionCheck>],
-    leader_transfer_hint: Some(
-        "to move the leader anyway, run `etcdctl move-leader ID` in the leader's pod; `etcdctl member list` \
-              shows the IDs",
-    ),
+    leader_transfer: LeaderTransfer::ToCandidate(removal::transfer),
     resync: Resync::Never(
         "an etcd member cannot restart with an empty volume: it must be removed and added as a new member",
     ),

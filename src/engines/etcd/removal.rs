@@ -9,10 +9,10 @@ use super::client;
 use super::topology::{read_pods, voting_group};
 use crate::engine::condition::{Condition, WithId};
 use crate::engine::removal::holds_if;
-use crate::engine::voting_group::{RaftRole, VotingGroup, VotingMember};
-use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{Pod, Verdict, is_at};
-use crate::plan::{Check, Step, Timeout, Undo, When};
+use crate::engine::voting_group::{MemberReport, RaftRole, VotingGroup, VotingMember};
+use crate::engine::{MemberServer, ProbeAnswers, Removal, RemovalRequest, Transfer, TransferRequest};
+use crate::model::{Objection, Pod, Rule, Verdict, Workload, is_at};
+use crate::plan::{Check, Effect, Step, Timeout, Undo, When};
 
 /// After a membership change, etcd refuses to remove another member for some seconds.
 const TIMEOUT: Timeout = Timeout::seconds(60);
@@ -52,7 +52,29 @@ fn removed_check(pod: &Pod, id: &str) -> Check {
     WithId::new(id, RemovalCheck::Removed).of(name, description)
 }
 
-/// Moves the leader to a remaining member. Only the leader itself accepts this command.
+/// Plans `promote`. A transfer to a member that is down makes writes fail, so the candidate must follow the leader now.
+pub(super) fn transfer(answers: &ProbeAnswers<'_>, request: &TransferRequest<'_>) -> Result<Transfer, Objection> {
+    let group = voting_group(&read_pods(answers.pods, answers.outputs));
+    let next = request.candidate.as_ref().and_then(|candidate| group.report(&candidate.name()));
+    let effect = next.and_then(|next| move_leader(request.workload, &request.leader, next));
+    let effect =
+        effect.ok_or_else(|| Rule::NoReplica.permanent("only a follower with a vote can become the leader"))?;
+    Ok(Transfer {
+        summary: "no data loss; writes pause for less than a second",
+        notes: Vec::new(),
+        before: Vec::new(),
+        effect,
+    })
+}
+
+/// Only the leader itself accepts this command. `None` unless `next` is a follower.
+fn move_leader(workload: &Workload, leader: &MemberServer, next: &MemberReport<'_>) -> Option<Effect> {
+    let id = next.id.as_deref().filter(|_| next.role == Ok(RaftRole::Follower))?;
+    let description = format!("move the leader from {} to {} (move-leader)", leader.pod.name, next.pod.meta.name);
+    Some(leader.command(description, client::change(&client::MOVE_LEADER, workload, &leader.container, id)))
+}
+
+/// Moves the leader to a remaining member.
 fn transfer_leadership(
     group: &VotingGroup<'_>,
     request: &RemovalRequest<'_>,
@@ -64,11 +86,9 @@ fn transfer_leadership(
     }
     let next =
         group.reports.iter().find(|report| report.role == Ok(RaftRole::Follower) && request.remains(report.pod))?;
-    let (from, to) = (&pod.meta.name, &next.pod.meta.name);
+    let from = &pod.meta.name;
     let not_leader = WithId::new(&member.id, RemovalCheck::NotLeader).of(from, format!("{from} is not the leader"));
-    let own = request.own_server(pod)?;
-    let operation = client::change(&client::MOVE_LEADER, request.workload, &own.container, next.id.as_deref()?);
-    let effect = own.command(format!("move the leader from {from} to {to} (move-leader)"), operation);
+    let effect = move_leader(request.workload, &request.own_server(pod)?, next)?;
     let undo = Undo::NotNeeded { why: "clients do not depend on the leader".to_owned() };
     Some(request.when_safe(Step { when: When::UnlessApplied, ..Step::observed(effect, not_leader, undo, TIMEOUT) }))
 }

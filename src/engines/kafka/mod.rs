@@ -12,7 +12,7 @@ mod topology;
 
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
-use crate::engine::{AdditionMethod, Engine, FixedSettings, Operations, RemovalMethod, Resync};
+use crate::engine::{AdditionMethod, Engine, FixedSettings, LeaderTransfer, Operations, RemovalMethod, Resync};
 
 /// How a workload is recognised as Kafka.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -48,9 +48,8 @@ pub(super) const ENGINE: Engine = Engine {
     read: topology::topology,
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::BrokerState>>],
-    leader_transfer_hint: Some(
-        "each partition has its own leader; `kafka-leader-election --election-type preferred` distributes the \
-              leaders",
+    leader_transfer: LeaderTransfer::Manual(
+        "none is needed before a restart: a broker that stops hands over its partitions as fast by itself",
     ),
     resync: Resync::Planned(crate::engine::rebuild::unless_voter),
     is_verified: true,

@@ -1,13 +1,16 @@
 //! MongoDB replica sets: a primary, secondaries, and arbiters that only vote.
 //!
-//! One probe per pod with `mongosh`. `tests/data/mongodb` was recorded with mongosh 2.12.0.
+//! One probe per pod with `mongosh` or `mongo`. `tests/data/mongodb` was recorded with mongosh 2.12.0.
 
+mod addition;
+mod operations;
 mod removal;
 #[cfg(test)]
 mod tests;
+mod transfer;
 
-use serde::Deserialize;
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 use crate::engine::addition::{separate_cluster, unlisted_member};
 use crate::engine::answer::one_line;
@@ -15,7 +18,9 @@ use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::script::single_probe;
 use crate::engine::sections::Sections;
-use crate::engine::{AdditionMethod, Engine, FixedSettings, RemovalMethod, Restart, Resync, probed};
+use crate::engine::{
+    AdditionMethod, Engine, FixedSettings, Joining, LeaderTransfer, Operations, RemovalMethod, Resync, probed,
+};
 use crate::model::{
     Code, Finding, Known, Lag, Member, Needs, Part, PartCopy, Pod, ProbeOutput, Role, Rule, Sessions, Severity,
     Topology, Workload,
@@ -34,29 +39,28 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 /// Name of the engine and ID of the probe.
 const ID: &str = "mongodb";
 
-/// Queries a member, or changes the members through the primary.
-const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("probe.sh"));
+const PROBE: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("probe.sh"));
 
 /// The entry in `ENGINES`.
 pub(super) const ENGINE: Engine = Engine {
     name: ID,
     title: "MongoDB",
+    is_verified: true,
     recognition: &FINGERPRINT,
-    probes: |_, _, container| single_probe(ID, container, SCRIPT),
+    probes: |_, _, container| single_probe(ID, container, PROBE),
     read,
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::MemberState>>],
-    restart: Restart { drain: removal::step_down, ..Restart::PLAIN },
-    leader_transfer_hint: Some(
-        "run `rs.stepDown()` on the primary: an up-to-date secondary becomes the primary, or nothing changes",
-    ),
-    resync: Resync::Planned(|_, _| {
-        crate::engine::Rebuild::by_template("starts a new replica set if its template initiates one")
-    }),
+    leader_transfer: LeaderTransfer::ToCandidate(transfer::transfer),
+    resync: Resync::Verified(addition::rebuild),
     role_probes: &[ID],
-    operations: removal::OPERATIONS,
+    operations: Operations { pipes: operations::PIPES, ..operations::OPERATIONS },
     fixed_settings: FixedSettings { memory: "the WiredTiger cache", cpu: "its thread pools" },
-    addition: AdditionMethod::by_template_or("rs.add(HOST)"),
+    addition: AdditionMethod {
+        joining: Joining::Steps(addition::addition),
+        manual_command: Some("rs.add(HOST)"),
+        ..AdditionMethod::VERIFIED
+    },
     ..Engine::UNKNOWN
 };
 
@@ -64,6 +68,7 @@ pub(super) const ENGINE: Engine = Engine {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Hello {
+    #[serde(alias = "ismaster")]
     is_writable_primary: bool,
     /// Missing on a standalone server.
     #[serde(default)]
@@ -71,6 +76,9 @@ struct Hello {
     #[serde(default)]
     arbiter_only: bool,
     set_name: Option<String>,
+    /// The members that can be elected.
+    #[serde(default)]
+    hosts: Vec<String>,
     /// Its host in the replica set.
     me: Option<String>,
     /// `isdbgrid` on a `mongos` router.
@@ -104,7 +112,36 @@ struct MemberStatus {
 /// The configured members with all their settings (`rs.conf()`).
 #[derive(Deserialize)]
 struct Configuration {
-    members: Vec<Value>,
+    members: Vec<ConfiguredMember>,
+    version: u64,
+    /// Since 4.4.
+    term: Option<Value>,
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ConfiguredMember {
+    host: String,
+    votes: u8,
+    priority: f64,
+    hidden: bool,
+    arbiter_only: bool,
+    /// The undo of a removal restores them too.
+    #[serde(flatten)]
+    other_settings: Map<String, Value>,
+}
+
+impl ConfiguredMember {
+    /// How far it stays behind on purpose, in seconds.
+    fn delay(&self) -> u64 {
+        ["secondaryDelaySecs", "slaveDelay"].iter().find_map(|key| self.other_settings.get(*key)?.as_u64()).unwrap_or(0)
+    }
+}
+
+impl Status {
+    fn is_up(&self, host: &str) -> bool {
+        self.members.iter().any(|member| member.name == host && member.is_up())
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Deserialize)]
@@ -165,6 +202,15 @@ impl Answer {
                 .json::<String>("version")
                 .map_or_else(Known::Unknown, |text| Known::Value(one_line(&text))),
         })
+    }
+
+    /// The state of the replica set and its configured members, as this member knows them.
+    fn replica_set(&self) -> Result<(&Status, &[ConfiguredMember]), String> {
+        Ok((self.status.as_ref()?, &self.configuration.as_ref()?.members))
+    }
+
+    fn configured(&self, host: &str) -> Option<&ConfiguredMember> {
+        self.configuration.as_ref().ok()?.members.iter().find(|member| member.host == host)
     }
 
     /// The member's own position in the oplog.
@@ -265,6 +311,7 @@ fn member(pod: &Pod, answer: &Result<Answer, String>, newest: Option<OplogPositi
         (_, true) => Role::Replica,
         _ => Role::Detached,
     };
+    let own_settings = answer.hello.me.as_ref().and_then(|host| answer.configured(host));
     let idle = || if set_name.is_some() { "neither primary nor secondary" } else { "not in a replica set" }.to_owned();
     let receiving = own.as_ref().map(|own| own.is_some_and(|own| !own.sync_source_host.is_empty()));
     let is_cut_off = role == Role::Replica && receiving == Ok(false);
@@ -277,6 +324,8 @@ fn member(pod: &Pod, answer: &Result<Answer, String>, newest: Option<OplogPositi
             // An arbiter votes but has no data.
             Role::Detached if *arbiter_only => Some("arbiter".to_owned()),
             Role::Detached => Some(state.unwrap_or_else(idle)),
+            Role::Replica if own_settings.is_some_and(|own| own.delay() > 0) => Some("delayed".to_owned()),
+            Role::Replica if own_settings.is_some_and(|own| own.hidden) => Some("hidden".to_owned()),
             Role::Primary | Role::Replica | Role::StandbyLeader | Role::Peer => None,
         },
         lag: (role == Role::Replica).then(|| lag(answer, newest)),
@@ -288,7 +337,7 @@ fn member(pod: &Pod, answer: &Result<Answer, String>, newest: Option<OplogPositi
     }
 }
 
-/// Replication lag. Oplog positions are timestamps, so the lag in bytes is known only when it is zero.
+/// Replication lag, beyond a configured delay. Oplog positions are timestamps, so the lag in bytes is known only when it is zero.
 fn lag(answer: &Answer, newest: Option<OplogPosition>) -> Lag {
     let (Some(primary), Some(own)) = (newest, answer.position()) else {
         let why = answer.status.as_ref().err().map_or("no response from the primary to compare with", String::as_str);
@@ -297,7 +346,8 @@ fn lag(answer: &Answer, newest: Option<OplogPosition>) -> Lag {
     if primary == own {
         return Lag::NONE;
     }
-    Lag::of_timestamps(primary.t.saturating_sub(own.t).saturating_mul(1000))
+    let delay = answer.hello.me.as_ref().and_then(|host| answer.configured(host)).map_or(0, ConfiguredMember::delay);
+    Lag::of_timestamps(primary.t.saturating_sub(own.t).saturating_sub(delay).saturating_mul(1000))
 }
 
 /// The voters and those with data, as the member of a pod reports them, or why they are unknown. Other members notice an unresponsive one only
@@ -306,17 +356,23 @@ fn parts(pod: &Pod, answer: &Answer, primary: Option<&Answer>, unresponsive: &[&
     // An arbiter has no users: without the localhost exception, its status cannot be read. The primary's is used instead.
     let instead = primary.filter(|_| answer.hello.arbiter_only && answer.status.is_err());
     let is_own = |one: &MemberStatus| if instead.is_some() { one.belongs_to(pod) } else { one.is_self };
-    let status =
-        instead.unwrap_or(answer).status.as_ref().map_err(|why| format!("the voting members are unknown ({why})"))?;
-    let voting = status.voting_members_count.ok_or("this version does not report how many members vote")?;
-    if voting != status.members.len() || !status.members.iter().any(is_own) {
-        return Err("some members have no vote, and it is unknown which".to_owned());
+    let reporter = instead.unwrap_or(answer);
+    let status = reporter.status.as_ref().map_err(|why| format!("the voting members are unknown ({why})"))?;
+    let all_vote = status.voting_members_count == Some(status.members.len());
+    if !all_vote && reporter.configuration.is_err() || !status.members.iter().any(is_own) {
+        return Err("it is unknown which members vote".to_owned());
     }
+    let voters =
+        || status.members.iter().filter(|one| reporter.configured(&one.name).is_none_or(|member| member.votes > 0));
+    let voting = voters().count();
     let is_up = |one: &MemberStatus| one.is_up() && !unresponsive.iter().any(|pod| one.belongs_to(pod));
     let vote = |one: &MemberStatus| PartCopy::new(is_own(one).then(|| pod.name()), is_up(one));
+    let is_arbiter = |one: &MemberStatus| {
+        one.state_str == "ARBITER" || reporter.configured(&one.name).is_some_and(|member| member.arbiter_only)
+    };
     // Arbiters raise the majority, but acknowledge no writes.
-    let copies: Vec<PartCopy> = status.members.iter().filter(|one| one.state_str != "ARBITER").map(vote).collect();
+    let copies: Vec<PartCopy> = voters().filter(|one| !is_arbiter(one)).map(vote).collect();
     let needs = Needs::Writable(copies.len().min(voting / 2 + 1), "with write concern majority");
     let writers = (copies.len() < voting).then(|| Part::data("replica set", one_line(&status.set), needs, copies));
-    Ok(std::iter::once(Part::voters("voter", status.members.iter().map(vote))).chain(writers).collect())
+    Ok(std::iter::once(Part::voters("voter", voters().map(vote))).chain(writers).collect())
 }

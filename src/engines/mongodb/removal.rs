@@ -1,63 +1,37 @@
 //! Removes a member: the primary removes it from the replica set before its pod is deleted.
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
-use super::{Answer, Configuration, ProbedPod, ProbedPods, SCRIPT, Status};
+use super::operations::{ADD, REMOVE};
+use super::{Answer, ConfiguredMember, ProbedPod, ProbedPods, Status};
 use crate::engine::answer::one_line;
 use crate::engine::condition::{Condition, WithId};
-use crate::engine::operation::Parameter::{Host, Json, Word};
-use crate::engine::operation::operations;
 use crate::engine::removal::{ClusterAdmin, holds_if, other_cluster};
-use crate::engine::script::change_argv;
 use crate::engine::shortage::check_remaining_voters;
-use crate::engine::{MemberServer, ProbeAnswers, Removal, RemovalRequest};
+use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Part, PartCopy, Verdict};
 use crate::plan::{AppliedWhen, Step, Timeout, Undo};
 
 /// A majority commits a new configuration within seconds, unless the primary changes meanwhile.
 const TIMEOUT: Timeout = Timeout::seconds(180);
 
-operations! {
-    REMOVE = "mongodb.remove" (Word, Host) => |args| change_argv(SCRIPT, &["remove", args[0], args[1]]);
-    /// The replica set, and the host of its primary.
-    STEP_DOWN = "mongodb.step-down" (Word, Host) => |args| change_argv(SCRIPT, &["step-down", args[0], args[1]]);
-    /// The replica set, the host of the member, and its other settings.
-    ADD = "mongodb.add" (Word, Host, Json) => |args| {
-        let mut member: serde_json::Map<String, Value> = serde_json::from_str(args[2]).unwrap_or_default();
-        member.insert("host".to_owned(), args[1].into());
-        change_argv(SCRIPT, &["add", args[0], args[1], &Value::Object(member).to_string()])
-    };
-}
-
-/// Plans the step-down of a primary before its restart. It is never forced: it fails unless a secondary has caught up.
-pub(super) fn step_down(answers: &ProbeAnswers<'_>, server: &MemberServer) -> Option<Step> {
-    let pod = answers.pods.iter().find(|pod| pod.meta.uid == server.pod.uid)?;
-    let hello = Answer::read(answers.outputs, pod).ok().map(|answer| answer.hello)?;
-    hello.is_writable_primary.then_some(())?;
-    let operation = STEP_DOWN.with(&[&hello.set_name?, &hello.me?]);
-    let undo = Undo::NotNeeded { why: "the replica set elects another primary".to_owned() };
-    Some(server.drain(format!("step down {} as primary (rs.stepDown)", server.pod.name), operation, undo))
-}
-
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     let unknown = |why: &str| request.refuse_unknown(why, "the state of the replica set must be known");
     let probed_pods = answers.parse(Answer::read);
     let Some(probed) = probed_pods.named(request.name.as_str()) else { return unknown("pod not found") };
-    let (status, configuration) = match probed_pods.first_answer(|pod| request.remains(pod), replica_set) {
-        Ok(state) => state,
-        Err(why) => return unknown(&why),
-    };
-    let members = match listed_members(status, configuration) {
-        Ok(members) => members,
-        Err(why) => return unknown(&why),
-    };
-    let pod_of = |member: &ListedMember<'_>| probed_pods.iter().find(|one| belongs_to(member.host, one, &probed_pods));
-    let Some(own) = members.iter().find(|member| belongs_to(member.host, probed, &probed_pods)) else {
+    let (status, members) =
+        match probed_pods.first_answer(|pod| request.remains(pod), |probed| probed.answer()?.replica_set()) {
+            Ok(state) => state,
+            Err(why) => return unknown(&why),
+        };
+    let pod_of = |member: &ConfiguredMember| probed_pods.iter().find(|one| belongs_to(&member.host, one, &probed_pods));
+    let Some(own) = members.iter().find(|member| belongs_to(&member.host, probed, &probed_pods)) else {
         // A removed member reports it itself. Without a response it counts as removed if all listed members belong to other pods.
+        // It hears of its removal only with its next heartbeat, and lists the others until then.
+        let is_late = |answer: &Answer| members.iter().any(|member| answer.hello.hosts.contains(&member.host));
         return match probed.server() {
-            Some(answer) if answer.hello.is_writable_primary || answer.hello.set_name.is_some() => {
+            Some(answer) if answer.hello.is_writable_primary || answer.hello.set_name.is_some() && !is_late(answer) => {
                 Removal::refused(vec![other_cluster(&request.name)])
             }
             None if members.iter().any(|member| pod_of(member).is_none()) => {
@@ -66,52 +40,28 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
             Some(_) | None => Removal::default(),
         };
     };
-    let vote = |member: &ListedMember<'_>| PartCopy::new(pod_of(member).map(|one| one.pod.name()), member.healthy);
-    let voters = Part::voters("voter", members.iter().filter(|member| member.votes).map(vote));
+    let vote =
+        |member: &ConfiguredMember| PartCopy::new(pod_of(member).map(|one| one.pod.name()), status.is_up(&member.host));
+    let voters = Part::voters("voter", members.iter().filter(|member| member.votes > 0).map(vote));
     let objections = check_remaining_voters(&voters, request);
-    let step = request.admin(own.host).map(|admin| request.when_safe(remove_member(&admin, &status.set, own.settings)));
+    let step = request.admin(&own.host).map(|admin| request.when_safe(remove_member(&admin, own)));
     Removal::in_one_step(step, objections)
 }
 
-fn remove_member(admin: &ClusterAdmin<'_>, set: &str, settings: &Value) -> Step {
+fn remove_member(admin: &ClusterAdmin<'_>, member: &ConfiguredMember) -> Step {
     let (name, host) = (admin.name, &admin.id);
-    let add = ADD.with(&[set, host, &settings.to_string()]);
+    let add = ADD.with(&[host, &serde_json::to_string(member).unwrap_or_default()]);
     let undo = Undo::by(
         admin.via.poll(format!("add {name} to the replica set again (rs.add)"), add),
         AppliedWhen::Observed(admin.check(MemberState::Listed, "is in the replica set")),
         vec![admin.check(MemberState::Replicating, "is in the replica set and replicates")],
     );
-    let remove = admin.via.poll(format!("remove {name} from the replica set (rs.remove)"), REMOVE.with(&[set, host]));
+    let remove = admin.via.poll(format!("remove {name} from the replica set (rs.remove)"), REMOVE.with(&[host]));
     Step::observed(remove, admin.check(MemberState::Unlisted, "is not in the replica set"), undo, TIMEOUT)
 }
 
 fn status<'s>(probed: &'s ProbedPod<'_>) -> Result<&'s Status, String> {
     probed.answer()?.status.as_ref().map_err(Clone::clone)
-}
-
-fn replica_set<'s>(probed: &'s ProbedPod<'_>) -> Result<(&'s Status, &'s Configuration), String> {
-    Ok((status(probed)?, probed.answer()?.configuration.as_ref().map_err(Clone::clone)?))
-}
-
-/// A member of the configuration.
-struct ListedMember<'a> {
-    host: &'a str,
-    votes: bool,
-    healthy: bool,
-    /// All its settings.
-    settings: &'a Value,
-}
-
-fn listed_members<'a>(status: &Status, configuration: &'a Configuration) -> Result<Vec<ListedMember<'a>>, String> {
-    let parse = |settings: &'a Value| {
-        let host = settings.get("host").and_then(Value::as_str).ok_or("a member of the configuration has no host")?;
-        let votes =
-            settings.get("votes").and_then(Value::as_u64).ok_or("a member of the configuration has no votes field")?
-                > 0;
-        let healthy = status.members.iter().any(|reported| reported.name == host && reported.is_up());
-        Ok(ListedMember { host, votes, healthy, settings })
-    };
-    configuration.members.iter().map(parse).collect()
 }
 
 /// Whether a host of the configuration is the member of a pod: by the member's own status, otherwise by the host name.

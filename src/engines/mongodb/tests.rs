@@ -124,7 +124,7 @@ fn a_standalone_server_is_a_primary_but_a_router_is_not() {
 #[test]
 fn warnings_of_mongosh_are_not_part_of_the_output() {
     let client = [("mongosh", "echo 'Warning: Could not access file: ENOENT'; echo '# end'")];
-    let argv = crate::engine::script::probe_argv(super::SCRIPT, &[]);
+    let argv = crate::engine::script::probe_argv(super::PROBE, &[]);
     assert_eq!(crate::engines::tests::programs::probe_output(&argv, "", &[], &client), "# end");
 }
 
@@ -133,7 +133,7 @@ fn warnings_of_mongosh_are_not_part_of_the_output() {
 fn a_change_that_needs_a_default_write_concern_is_not_repeated() {
     use crate::model::Outcome;
 
-    let argv = crate::engine::script::change_argv(super::SCRIPT, &["remove", "orders", "db-3:27017"]);
+    let argv = super::operations::REMOVE.argv(&["db-3:27017".to_owned()]).unwrap();
     let remove = |client: &str| crate::engines::tests::programs::run(&argv, &[("mongosh", client)]);
     assert!(matches!(remove(""), Outcome::Done(_)));
     assert!(matches!(remove("echo 'MongoServerSelectionError: connect ECONNREFUSED'; exit 1"), Outcome::Again(_)));
@@ -149,15 +149,12 @@ fn a_member_is_removed_from_the_replica_set_before_its_pod() {
     let Effect::Poll { pod, operation, .. } = &plan.before[0].effect else { panic!("a command") };
     let argv = crate::engines::argv(operation).unwrap();
     let host = "orders-mongo-2.orders-mongo.shop.svc.cluster.local:27017";
-    assert_eq!(
-        (pod.name.as_str(), &argv[4..7]),
-        ("orders-mongo-0", ["remove", "orders", host].map(str::to_owned).as_slice())
-    );
+    assert_eq!((pod.name.as_str(), &argv[4..]), ("orders-mongo-0", [host.to_owned()].as_slice()));
     // Undo adds it with its previous settings.
     let Undo::Reverse(reversal) = &plan.before[0].undo else { panic!("a reversible step") };
     let Effect::Poll { operation, .. } = &reversal.effect else { panic!("a command") };
     let argv = crate::engines::argv(operation).unwrap();
-    assert!(argv[4] == "add" && argv[7].contains("\"priority\":1"), "{argv:?}");
+    assert!(argv[4] == host && argv[5].contains("\"priority\":1"), "{argv:?}");
 }
 
 #[test]

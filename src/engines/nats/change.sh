@@ -2,9 +2,10 @@
 # Sends a request. The given error codes mean that the change was made before.
 change() { # SUBJECT TEXT CODES
   output=$(request "$1" "$2")
-  error=$(printf '%s\n' "$output" | sed -n 's/.*"err_code":\([0-9]*\).*/\1/p')
-  case " none $3 " in *" ${error:-none} "*) return ;; esac
-  again "$(printf '%s\n' "$output" | sed 's/.*"description":"\([^"]*\)".*/\1/')"
+  case $output in *'"err_code":'*) error=${output##*'"err_code":'} ;; *) return ;; esac
+  case " $3 " in *" ${error%%[!0-9]*} "*) return ;; esac
+  error=${output##*'"description":"'}
+  again "${error%%\"*}"
 }
 if [ "$1" = change ]; then
   change "$2" "$3" "$4"
@@ -13,7 +14,9 @@ fi
 # Moves up to 8 of the local streams to servers without a replica of them; repeated until none is left.
 output=$(get '/jsz?accounts=true&streams=true&limit=1000000') || again "the local server does not respond"
 # In the indented JSON, accounts are at level 3 and their streams at level 5.
-remaining=$(printf '%s\n' "$output" | awk -F '"' '/^      "name": / {account = $4} /^          "name": / {print account "." $4}')
+remaining=$(printf '%s\n' "$output" | shorten '"name": ' | while IFS=\" read -r indent key _ name _; do
+  case ${#indent}$key in 6name) account=$name ;; 10name) echo "$account.$name" ;; esac
+done)
 if [ -z "$remaining" ]; then ok; fi
 printf '%s\n' "$remaining" | head -n 8 | while read -r stream; do
   # 10124: the stream is moving already. 10040: it has moved in the meantime.

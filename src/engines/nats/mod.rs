@@ -13,7 +13,7 @@ mod tests;
 
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
-use crate::engine::{Engine, RemovalMethod, Resync};
+use crate::engine::{Engine, LeaderTransfer, RemovalMethod, Resync};
 
 /// How a workload is recognised as NATS.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -33,9 +33,8 @@ pub(super) const ENGINE: Engine = Engine {
     read: topology::topology,
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::ServerState>>],
-    leader_transfer_hint: Some(
-        "each stream has its own leader: `nats stream cluster step-down` moves it; `nats server cluster \
-              step-down` moves the leader of the JetStream meta group",
+    leader_transfer: LeaderTransfer::Manual(
+        "none is needed before a restart: a server that stops hands over its streams as fast by itself",
     ),
     resync: Resync::Never("streams with a single replica would be lost"),
     is_verified: true,

@@ -41,7 +41,7 @@ pub(super) const ENGINE: Engine = Engine {
     resync: Resync::Verified(|_, _| crate::engine::Rebuild::default()),
     promoter: Some(Promoter {
         measure_data_loss: postgres::measure_data_loss,
-        manager: FailoverManager { is_active: |_| true, overrules_operator: true, ..FailoverManager::NONE },
+        manager: FailoverManager { is_active: |_| true, overrules_operator, ..FailoverManager::NONE },
         ..Promoter::new(promotion::promotion, 5432)
     }),
     role_probes: &[postgres::PROBE_ID],
@@ -248,4 +248,9 @@ fn unresponsive_api(probed: &ProbedPod<'_>, why: &str) -> Option<Finding> {
             .evidence(why)
             .why("PostgreSQL responds, but it is unknown whether Patroni manages it")
     })
+}
+
+/// Under Crunchy PGO, Patroni accepts requests only with a client certificate of the operator.
+fn overrules_operator(workload: &Workload) -> bool {
+    !workload.meta.labels.contains_key("postgres-operator.crunchydata.com/cluster")
 }

@@ -15,7 +15,7 @@ mod topology;
 
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
-use crate::engine::{AdditionMethod, Engine, FixedSettings, RemovalMethod, Restart, Resync};
+use crate::engine::{AdditionMethod, Engine, FixedSettings, LeaderTransfer, RemovalMethod, Restart, Resync};
 
 /// How a workload is recognised as RabbitMQ.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -35,8 +35,8 @@ pub(super) const ENGINE: Engine = Engine {
     read: topology::topology,
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::NodeState>>],
-    leader_transfer_hint: Some(
-        "each queue has its own leader; `rabbitmq-queues rebalance all` distributes the leaders",
+    leader_transfer: LeaderTransfer::Manual(
+        "none is needed before a restart: a node that stops hands over its queues as fast by itself",
     ),
     resync: Resync::Never("the cluster does not accept a node with an empty volume: it still lists the old node"),
     restart: Restart { drain: removal::drain, ..Restart::PLAIN },

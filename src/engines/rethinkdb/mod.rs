@@ -19,7 +19,7 @@ use crate::engine::probed::{self, ProbedPods};
 use crate::engine::script::single_probe;
 use crate::engine::sections::Sections;
 use crate::engine::unserved::data_without_writes;
-use crate::engine::{Engine, RemovalMethod, Resync};
+use crate::engine::{Engine, LeaderTransfer, RemovalMethod, Resync};
 use crate::model::{Known, Needs, Objection, Part, PartCopy, Pod, ProbeOutput, Rule, Topology, Workload};
 use crate::phrase::{count, few};
 
@@ -47,7 +47,7 @@ pub(super) const ENGINE: Engine = Engine {
     read,
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::ServerState>>],
-    leader_transfer_hint: Some(
+    leader_transfer: LeaderTransfer::Manual(
         "each shard has its own primary: to move it, change primary_replica with `table.config().update`",
     ),
     resync: Resync::Never("a server with an empty volume joins as a new server without replicas"),

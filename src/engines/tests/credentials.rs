@@ -25,15 +25,15 @@ fn mysql_logs_in_as_its_operators_do() {
 
 #[test]
 fn mongodb_logs_in_as_its_operators_do() {
-    let client = [("mongosh", r#"echo "$CLIENT_USER $CLIENT_PASSWORD $CLIENT_DATABASE""#)];
+    let client = [("mongosh", r##"echo "# $CLIENT_USER $CLIENT_PASSWORD $CLIENT_DATABASE""##)];
     let login =
         |variables: &str| probe("mongodb", variables, "/var/lib/mongodb-mms-automation/authentication", &client);
-    assert_eq!(login("MONGODB_ROOT_PASSWORD=secret MONGODB_CLUSTER_MONITOR_USER=monitor"), "root secret admin");
+    assert_eq!(login("MONGODB_ROOT_PASSWORD=secret MONGODB_CLUSTER_MONITOR_USER=monitor"), "# root secret admin");
     assert_eq!(
         login("MONGODB_CLUSTER_MONITOR_USER=monitor MONGODB_CLUSTER_MONITOR_PASSWORD=secret"),
-        "monitor secret admin"
+        "# monitor secret admin"
     );
-    assert_eq!(login(r#"printf 'sec\nret\n' >"$TEST/keyfile""#), "__system secret local");
+    assert_eq!(login(r#"printf 'sec\nret\n' >"$TEST/keyfile""#), "# __system secret local");
 }
 
 #[test]

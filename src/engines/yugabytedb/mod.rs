@@ -12,7 +12,7 @@ use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::peers::{self, Peer};
 use crate::engine::script::single_probe;
-use crate::engine::{Engine, RemovalMethod, Resync, probed};
+use crate::engine::{Engine, LeaderTransfer, RemovalMethod, Resync, probed};
 use crate::model::{Objection, Part, PartCopy, Pod, ProbeOutput, Rule, Topology, Workload};
 use crate::phrase::{count, few};
 use universe::{ListedServer, Universe};
@@ -46,7 +46,7 @@ pub(super) const ENGINE: Engine = Engine {
     read,
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::ServerState>>],
-    leader_transfer_hint: Some(
+    leader_transfer: LeaderTransfer::Manual(
         "each tablet has its own leader, and so have the masters: `yb-admin master_leader_stepdown` moves the \
               leader of the masters, `yb-admin change_leader_blacklist ADD HOST:9100` moves the tablet leaders off a \
               server",

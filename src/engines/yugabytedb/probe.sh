@@ -2,10 +2,10 @@
 PATH=$PATH:/home/yugabyte/bin
 # The Helm chart passes all flags in a file: `--flagfile PATH`.
 flag_file=$(flag flagfile)
-flag_file=${flag_file:-$(cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' '\n' | sed -n '/^--*flagfile$/{n;p;}' | head -n 1)}
+flag_file=${flag_file:-$(arguments | values_after --flagfile | head -n 1)}
 setting() {
   value=$(flag "$1")
-  if [ -z "$value" ] && [ -r "$flag_file" ]; then value=$(sed -n "s/^[[:space:]]*--*$1=//p" "$flag_file" | tail -n 1); fi
+  if [ -z "$value" ] && [ -r "$flag_file" ]; then value=$(tr -d ' \t' <"$flag_file" | values_of "--$1=" | tail -n 1); fi
   printf %s "$value"
 }
 masters=$(setting tserver_master_addrs)
@@ -19,7 +19,7 @@ if [ $# -gt 0 ]; then
   ok
 fi
 print_section masters admin list_all_masters || exit
-leader=$(printf '%s\n' "$output" | sed -n 's/^[^[:space:]]*[[:space:]]*\([^[:space:]]*\):7100[[:space:]].*[[:space:]]LEADER.*/\1/p' | head -n 1)
+leader=$(printf '%s\n' "$output" | lines_like '*:7100*[[:space:]]LEADER*' | { read -r _ address _ && printf %s "${address%:*}"; } || true)
 print_section servers admin list_all_tablet_servers
 # Servers in other namespaces can have the same short name.
 own=$(hostname -f 2>/dev/null || hostname)

@@ -7,7 +7,7 @@ use super::topology::{read_pods, topology};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::removal::with_other_server;
 use crate::engine::script::single_probe;
-use crate::engine::{AdditionMethod, Engine, RemovalMethod, Resync};
+use crate::engine::{AdditionMethod, Engine, LeaderTransfer, RemovalMethod, Resync};
 use crate::model::{Pod, ProbeOutput, Topology, Workload};
 
 /// How a workload is recognised as ClickHouse Keeper.
@@ -50,7 +50,9 @@ pub(in crate::engines) const KEEPER: Engine = Engine {
     probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read,
     removal: RemovalMethod::Manual(MANUAL_REMOVAL_HINT),
-    leader_transfer_hint: Some("to change the leader anyway, send `rqld` to the server that should become the leader"),
+    leader_transfer: LeaderTransfer::Manual(
+        "to change the leader anyway, send `rqld` to the server that should become the leader",
+    ),
     resync: Resync::Never("a server with an empty volume could elect a leader that lacks committed transactions"),
     role_probes: &[ID],
     quorum_ports: &[9234, 9444],

@@ -17,7 +17,7 @@ pub(super) use keeper::KEEPER;
 
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
-use crate::engine::{AdditionMethod, Engine, FixedSettings, RemovalMethod, Resync};
+use crate::engine::{AdditionMethod, Engine, FixedSettings, LeaderTransfer, RemovalMethod, Resync};
 
 /// How a workload is recognised as ZooKeeper. Port 2181 alone could also be ClickHouse Keeper.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -49,8 +49,8 @@ pub(super) const ENGINE: Engine = Engine {
     read: topology::read,
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::ServerState>>],
-    leader_transfer_hint: Some(
-        "to change the leader anyway, delete the leader's pod: the other servers elect a new one",
+    leader_transfer: LeaderTransfer::Manual(
+        "none is needed before a restart: the others elect a new leader when it stops",
     ),
     resync: Resync::Never("a server with an empty volume could elect a leader that lacks committed transactions"),
     is_verified: true,

@@ -12,17 +12,19 @@ if [ -z "$cmdline" ]; then failed "no ZooKeeper server process in this container
 # Paths are relative to the working directory of the server.
 resolve_path() { case "$1" in /*) printf %s "$1" ;; *) printf %s "$process/cwd/$1" ;; esac; }
 static=$(resolve_path "$(printf '%s\n' "$cmdline" | tail -n 1)")
-value() { sed -n "s/^[[:space:]]*$1[[:space:]]*=[[:space:]]*//p" "$static" | tail -n 1; }
+value() { tr -d ' \t\r' <"$static" | values_of "$1=" | tail -n 1; }
 dynamic=$(value dynamicConfigFile)
 if [ -n "$dynamic" ]; then dynamic=$(resolve_path "$dynamic"); fi
 id=$(cat "$(resolve_path "$(value dataDir)")/myid" 2>/dev/null || true)
-members=$(grep -hE '^[[:space:]]*(server|group|weight)\.[0-9]+[[:space:]]*=' "$static" ${dynamic:+"$dynamic"} | tr -d ' \t\r')
+settings=$(for file in "$static" ${dynamic:+"$dynamic"}; do tr -d ' \t\r' <"$file" && echo; done)
+members=$(for key in server group weight; do printf '%s\n' "$settings" | lines_like "$key.[0-9]*=*"; done)
 # The client port has its own key or follows the server's address. A removed server uses the port of the others.
 port=$(value clientPort)
-port=${port:-$(printf '%s\n' "$members" | grep "^server\.$id=.*;" || true; printf '%s\n' "$members" | grep ';' || true)}
-port=$(printf '%s\n' "${port:-2181}" | head -n 1 | sed 's/.*[:;]//')
+port=${port:-$(printf '%s\n' "$members" | lines_like "server.$id=*;*" && printf '%s\n' "$members" | lines_like '*;*')}
+port=$(printf '%s\n' "${port:-2181}" | head -n 1)
+port=${port##*[:;]}
 if [ $# -gt 0 ]; then
-  path=$(printf '%s\n' "$cmdline" | sed -n -e '/^-cp$/{n;p;}' -e '/^-classpath$/{n;p;}')
+  path=$(for option in -cp -classpath; do printf '%s\n' "$cmdline" | values_after "$option"; done)
   # Needs ptrace permission on the server process, and only relative class paths depend on it.
   cd "$process/cwd" 2>/dev/null || :
   # ZooKeeper's own scripts read client credentials from CLIENT_JVMFLAGS, too.

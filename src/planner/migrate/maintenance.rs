@@ -64,7 +64,7 @@ fn healthy_after_undo(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> 
     if member.row.state != PodState::Ready {
         return Vec::new();
     }
-    if situation.engine.promoter.is_none() {
+    if !situation.engine.can_switch_over() {
         return all_healthy(situation, member);
     }
     let in_sync =

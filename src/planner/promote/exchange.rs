@@ -152,6 +152,10 @@ impl<'a> Exchange<'a> {
         let node = node.filter(|_| can_rejoin(situation)).cloned();
         (failed.is_some() || self.delay.is_some()).then(|| AbsentMember {
             pod: self.candidate.clone(),
+            is_cordoned: node
+                .iter()
+                .filter_map(|name| situation.node(name))
+                .any(|node| node.is_ready() && node.unschedulable),
             node,
             is_fenced: true,
         })

@@ -87,12 +87,17 @@ pub(in crate::planner) fn failed_at(situation: &Situation<'_>, failed: &FailedPr
 }
 
 /// What the user confirms at the prompt if no flag replaces that.
-pub(in crate::planner) fn confirmations(situation: &Situation<'_>, failed: &FailedPrimary) -> Vec<Confirmation> {
+pub(in crate::planner) fn confirmations(
+    situation: &Situation<'_>,
+    failed: &FailedPrimary,
+    request: &Promote,
+) -> Vec<Confirmation> {
     let off = silent_node(situation, failed).map(|node| Confirmation {
         statement: format!("node/{node} is powered off; if it is only cut off, there will be two primaries"),
         word: node.to_string(),
     });
-    std::iter::once(data_loss_confirmation(failed)).chain(off).collect()
+    let may_lose = request.failover != Some(AcceptedLoss::Bytes(0));
+    may_lose.then(|| data_loss_confirmation(failed)).into_iter().chain(off).collect()
 }
 
 /// Whether the node of the failed primary is down, and another one can use all its volumes.
@@ -357,7 +362,9 @@ pub(in crate::planner) fn rejoin(
 /// Describes a former primary that a plan leaves down.
 pub(in crate::planner) fn absent(situation: &Situation<'_>, failed: &FailedPrimary) -> AbsentMember {
     let is_fenced = !situation.topology.has_failover_manager();
-    AbsentMember { pod: failed.pod.clone(), node: failed.lost_node().cloned(), is_fenced }
+    let cordoned = cordoned_node(situation, failed).filter(|_| failed.lost_node().is_none());
+    let node = failed.lost_node().or(cordoned).cloned();
+    AbsentMember { pod: failed.pod.clone(), node, is_cordoned: cordoned.is_some(), is_fenced }
 }
 
 /// Whether the pod of a fenced primary could start now.

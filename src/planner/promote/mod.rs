@@ -7,20 +7,22 @@ pub(super) mod old_primary;
 mod phases;
 mod repair;
 mod role_reset;
+mod transfer;
 mod two_primaries;
 
 use jiff::Timestamp;
 
 pub use self::repair::repair;
 pub(super) use self::role_reset::{declare_hint, start_script};
+pub use self::transfer::{is_step_down, transfer};
 use super::{Refusal, Situation};
 use crate::analyze::facts::{PodState, Rollout, Row};
 use crate::engine::{
     AcceptedLoss, FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, Redirect, SwitchoverPath,
 };
 use crate::model::{
-    Code, Known, NodeName, Objection, ObjectionKind, Overrides, Pod, PodName, Probe, Resource, Role, Rule, Severity,
-    SyncState, Uid, Workload,
+    Code, Known, Objection, ObjectionKind, Overrides, Pod, PodName, Probe, Resource, Role, Rule, Severity, SyncState,
+    Uid, Workload,
 };
 use crate::phrase::{bytes, kubectl, list};
 use crate::plan::{Check, Goal, ObjectRef, Plan, Run, RunId, SafeTo, Timeout};
@@ -96,12 +98,22 @@ pub fn promoted_set<'a>(situation: &Situation<'a>, request: &Promote) -> &'a Wor
 /// # Errors
 /// If nothing in this StatefulSet can be promoted now.
 pub fn candidates(situation: &Situation<'_>, request: &Promote) -> Result<Vec<Candidate>, Refusal> {
+    let mut found = if transfer::applies(situation) {
+        transfer::candidates(situation, request)?
+    } else {
+        replicas(situation, request)?
+    };
+    found.sort_by_key(Candidate::rank);
+    Ok(found)
+}
+
+fn replicas(situation: &Situation<'_>, request: &Promote) -> Result<Vec<Candidate>, Refusal> {
     let objections = request.overrides.remaining(workload_objections(situation, request));
     if !objections.is_empty() {
         return Err(refusal(situation, None, request, objections));
     }
     let rows = situation.database.rows.iter().filter(|row| row.role == Known::Value(Role::Replica));
-    let mut found: Vec<Candidate> = rows
+    Ok(rows
         .map(|row| {
             let objections = match plan_parts(situation, &row.pod, request) {
                 Ok(parts) => candidate_objections(situation, row, request, &parts),
@@ -109,9 +121,7 @@ pub fn candidates(situation: &Situation<'_>, request: &Promote) -> Result<Vec<Ca
             };
             Candidate { row: row.clone(), objections: request.overrides.remaining(objections) }
         })
-        .collect();
-    found.sort_by_key(Candidate::rank);
-    Ok(found)
+        .collect())
 }
 
 /// Plans the promotion of a member.
@@ -125,6 +135,9 @@ pub fn promote(
     id: RunId,
     now: Timestamp,
 ) -> Result<Plan, Refusal> {
+    if transfer::applies(situation) {
+        return transfer(situation, Some(to), request, id, now);
+    }
     let of_database = request.overrides.accept(workload_objections(situation, request));
     let mut accepted = of_database.map_err(|objections| refusal(situation, None, request, objections))?;
     let refuse = |objections| refusal(situation, Some(to), request, objections);
@@ -395,8 +408,7 @@ fn common_objections(situation: &Situation<'_>) -> Vec<Objection> {
     }
     found.extend(check_owner(situation));
     // A rollout cannot finish before a member is back that is fenced, or whose node is down.
-    let is_down =
-        |name: &NodeName| situation.snapshot.nodes.iter().any(|node| node.name() == *name && !node.is_ready());
+    let is_down = |name| situation.node(name).is_some_and(|node| !node.is_ready());
     let is_absent = |pod| situation.is_fenced(pod) || situation.node_of(pod).is_some_and(is_down);
     if !situation.database.rows.iter().any(|row| is_absent(&row.pod)) {
         found.extend(situation.sets.iter().find_map(|(_, head)| check_rollout(situation, &head.rollout)));
@@ -421,7 +433,7 @@ fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Obje
         let measured = format!("{title} has no primary: all members are peers");
         let no_primary = Rule::Unsupported.permanent(measured).limit("only a replica can be promoted");
         let default_hint = "to move clients to another member, change the Service or proxy in front of it";
-        found.push(no_primary.hint(situation.engine.leader_transfer_hint.unwrap_or(default_hint)));
+        found.push(no_primary.hint(situation.engine.leader_transfer.hint().unwrap_or(default_hint)));
         return found;
     }
     // Each of these makes all other reasons irrelevant, and their advice wrong.
@@ -478,6 +490,7 @@ fn check_roles_known(situation: &Situation<'_>, except: &[PodName]) -> Vec<Objec
             Rule::RoleUnknown
                 .unknown(format!("role of {} unknown ({})", row.pod, row.role.why().unwrap_or_default()))
                 .limit("a member with an unknown role may accept writes")
+                .hint(format!("`{}` shows how to bring it back, or to replace it", situation.command("status", "")))
         })
         .collect()
 }
@@ -485,10 +498,9 @@ fn check_roles_known(situation: &Situation<'_>, except: &[PodName]) -> Vec<Objec
 fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
     let owner = situation.database.head.owner.as_ref()?;
     // Patroni itself decides who is the primary, also if an operator created the StatefulSet.
-    let switch = owner
-        .switch
-        .as_ref()
-        .filter(|_| !situation.engine.promoter.as_ref().is_some_and(|one| one.manager.overrules_operator))?;
+    let switch = owner.switch.as_ref().filter(|_| {
+        !situation.engine.promoter.as_ref().is_some_and(|one| (one.manager.overrules_operator)(situation.workload))
+    })?;
     Some(
         Rule::Owner
             .permanent(format!("managed by {} ({})", owner.title, owner.by))
@@ -529,6 +541,21 @@ fn check_rollout(situation: &Situation<'_>, rollout: &Rollout) -> Option<Objecti
             situation.command("rollout", "")
         )),
     )
+}
+
+/// Why a database has no candidate at all.
+pub fn no_replica(situation: &Situation<'_>) -> Objection {
+    if situation.topology.members_without_pod.value().is_none_or(Vec::is_empty) {
+        return Rule::NoReplica.permanent("the database has no replica");
+    }
+    let name = &situation.workload.meta.name;
+    let annotate = kubectl(
+        "annotate statefulset {} OTHER -n {} --overwrite kubectl-stateful.io/database={}",
+        &[name, situation.namespace(), name],
+    );
+    Rule::NoReplica
+        .permanent("no replica of the primary is known to be a pod of this database")
+        .hint(format!("if one runs in another StatefulSet, join the two: `{annotate}`"))
 }
 
 fn not_a_replica(situation: &Situation<'_>, name: &PodName) -> Objection {
@@ -591,7 +618,7 @@ fn assemble_plan(
         (None, false) => phases::switchover(situation, parts, now),
         (None, true) => exchange::switchover(situation, parts),
         (Some(failed), is_exchange) => {
-            plan.confirmations = failover::confirmations(situation, failed);
+            plan.confirmations = failover::confirmations(situation, failed, request);
             plan.failed_at = failover::failed_at(situation, failed);
             let (mut rejoining, mut measurement) = (failed.clone(), Vec::new());
             if let (Some(helper), Some(AcceptedLoss::Bytes(limit))) =
@@ -639,15 +666,7 @@ fn candidate_objections(
     // A replica may be NotReady only because it has no primary to replicate from. Promoting it resolves that.
     let orphaned = request.failover.is_some()
         && (parts.promotion.redirect == Redirect::ByFailoverManager || parts.exchange.is_some());
-    if row.state != PodState::Ready && !(orphaned && matches!(row.state, PodState::NotReady(_))) {
-        let why = match &row.state {
-            PodState::NotReady(why) | PodState::Pending(why) | PodState::Failed(why) | PodState::Unknown(why) => why,
-            PodState::Terminating => "terminating",
-            PodState::Missing | PodState::Ready => "pod not found",
-        };
-        let measured = format!("{} is not ready: {why}", row.pod);
-        found.push(Rule::NotReady.transient(measured).limit("Services only send clients to ready pods"));
-    }
+    found.extend(check_ready(row).filter(|_| !(orphaned && matches!(row.state, PodState::NotReady(_)))));
     if request.failover.is_none() {
         found.extend(check_lag(situation, row));
     }
@@ -659,6 +678,20 @@ fn candidate_objections(
     found.extend(role_reset::check_persistent(situation, &row.pod));
     found.extend(parts.clients.objections.iter().chain(&parts.promotion.objections).cloned());
     found
+}
+
+fn check_ready(row: &Row) -> Option<Objection> {
+    let why = match &row.state {
+        PodState::Ready => return None,
+        PodState::NotReady(why) | PodState::Pending(why) | PodState::Failed(why) | PodState::Unknown(why) => why,
+        PodState::Terminating => "terminating",
+        PodState::Missing => "pod not found",
+    };
+    Some(
+        Rule::NotReady
+            .transient(format!("{} is not ready: {why}", row.pod))
+            .limit("Services only send clients to ready pods"),
+    )
 }
 
 /// The lag matters in a switchover: writes pause until the candidate has caught up.

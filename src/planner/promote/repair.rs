@@ -31,7 +31,8 @@ pub fn repair(
     id: RunId,
     now: Timestamp,
 ) -> Result<Option<Plan>, Refusal> {
-    let Ok(primary) = member_server(situation, to) else { return Ok(None) };
+    let primary = member_server(situation, to).ok().filter(|_| !super::transfer::applies(situation));
+    let Some(primary) = primary else { return Ok(None) };
     if situation.is_primary(to) && situation.topology.has_manual_roles() && !situation.is_sole_primary(to) {
         return two_primaries::keep(situation, &primary, request, id, now).map(Some);
     }

@@ -26,12 +26,6 @@ fn drain(situation: &Situation<'_>, row: &Row) -> Option<Step> {
     situation.with_answers(|answers| (situation.engine.restart.drain)(answers, &server))
 }
 
-/// Whether a primary makes the other members elect a new one before its restart.
-pub(super) fn steps_down(situation: &Situation<'_>, row: &Row) -> bool {
-    let has_replica = situation.database.rows.iter().any(|other| other.role == Known::Value(Role::Replica));
-    row.role == Known::Value(Role::Primary) && has_replica && drain(situation, row).is_some()
-}
-
 /// The engine's steps around the restart. A member that is not ready needs none: the cluster works without it already.
 pub(super) fn maintenance(situation: &Situation<'_>, row: &Row) -> Maintenance {
     if row.state != PodState::Ready {
@@ -65,11 +59,7 @@ pub(super) fn plan(
         [Check::Set(SetHas::Replicas(situation.workload.replicas)), safe]
     };
     if let Some(first) = steps.first_mut() {
-        first.requires.extend(requires(if steps_down(situation, row) {
-            PlannedState::SteppingDown
-        } else {
-            PlannedState::Replica
-        }));
+        first.requires.extend(requires(PlannedState::Replica));
     }
     let mut delete = delete_pod(situation, row, &pod);
     delete.requires.extend(requires(if steps.is_empty() { PlannedState::Replica } else { PlannedState::Drained }));

@@ -236,9 +236,8 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
             }
             None => false,
         };
-        let steps_down = member::steps_down(situation, row);
         let is_next = actions.is_empty() || actions == [Action::Hold] && row.state != PodState::Ready;
-        let mut found = safety::check_member(situation, row, has_switchover || steps_down);
+        let mut found = safety::check_member(situation, row, has_switchover);
         found.extend(safety::check_start_script(situation, restart, row, has_switchover));
         // Until the earlier members are back, other reasons say nothing about the time of this restart.
         let is_certain = |one: &Objection| {
@@ -250,7 +249,7 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
         if !is_healthy && !is_next {
             foreseen.extend(after_repairs());
         }
-        let as_primary = is_primary(situation, row) && !has_switchover && !steps_down;
+        let as_primary = is_primary(situation, row) && !has_switchover;
         actions.push(Action::Restart { pod: row.pod.clone(), as_primary });
     }
     actions.extend((!rollout::release_steps(situation, restart).is_empty()).then_some(Action::Release));
@@ -336,7 +335,7 @@ fn switchover(
     row: &Row,
     is_healthy: bool,
 ) -> Option<Result<Option<PodName>, Vec<Objection>>> {
-    situation.engine.promoter.as_ref().filter(|_| row.state == PodState::Ready && is_primary(situation, row))?;
+    (situation.engine.can_switch_over() && row.state == PodState::Ready && is_primary(situation, row)).then_some(())?;
     replicas_of(situation, row).next()?;
     if why_primary_stays(situation, &row.pod, &restart.overrides).is_some() {
         return None;

@@ -50,13 +50,12 @@ pub(in crate::planner) fn recheck(
             if !is_repair(situation, restart, row) {
                 found.extend(check_members(situation, restart, Some(&row.pod)));
             }
-            let steps_down = state == PlannedState::SteppingDown;
-            if is_primary(situation, row) && state != PlannedState::Primary && !steps_down {
+            if is_primary(situation, row) && state != PlannedState::Primary {
                 let (measured, rule) = (format!("{} has become the primary", row.pod), "the plan is for a replica");
                 found.push(Rule::PrimaryKept.permanent(measured).limit(rule));
             }
             // The engine's first step has changed the settings that its objections are about.
-            let own = check_member(situation, row, steps_down).into_iter();
+            let own = check_member(situation, row, false).into_iter();
             found.extend(own.filter(|objection| !is_drained || objection.rule != Rule::Allocation));
         }
         None => found.push(

@@ -172,8 +172,8 @@ impl Members<'_, '_> {
         } else {
             format!("first make a member with a lower ordinal than {} the primary", self.lowest_removed_pod())
         };
-        if self.situation.engine.promoter.is_none() {
-            return self.situation.engine.leader_transfer_hint.map_or(hint.clone(), |how| format!("{hint}: {how}"));
+        if !self.situation.engine.can_switch_over() {
+            return self.situation.engine.leader_transfer.hint().map_or(hint.clone(), |how| format!("{hint}: {how}"));
         }
         if let Some(why) = crate::planner::promote::why_primary_stays(self.situation, primary, &Overrides::default()) {
             return format!("keep {primary}, because a switchover is not possible: {why}");

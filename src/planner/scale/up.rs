@@ -14,7 +14,7 @@ use crate::plan::{
     Timeout, Undo, When,
 };
 use crate::planner::promote::{self, clients};
-use crate::planner::{Refusal, Situation, gitops, helper};
+use crate::planner::{Refusal, Situation, checks, gitops, helper};
 
 /// Timeout for a new member to start and to receive its data.
 const JOIN_TIMEOUT: Timeout = Timeout::seconds(60 * 60);
@@ -75,7 +75,10 @@ pub fn scale_up(situation: &Situation<'_>, request: &ScaleUp, id: RunId, now: Ti
             if member.reuses_volume { reused() } else { claim_deletion_note(&one.claim, one.node.as_ref()) }
         }));
         plan.notes.extend(
-            addition.manual_command.map(|command| format!("if {pod} does not join by itself, add it with `{command}`")),
+            addition
+                .manual_command
+                .filter(|_| addition.after.is_empty())
+                .map(|command| format!("if {pod} does not join by itself, add it with `{command}`")),
         );
         add_phases(&mut plan, situation, &member, &orphaned, addition);
     }
@@ -191,6 +194,8 @@ fn check_cluster(situation: &Situation<'_>) -> Vec<Objection> {
         split.map(|finding| Rule::Clusters.transient(finding.message()).limit("all members must be in one cluster")),
     );
     let detached = situation.database.rows.iter().filter(|row| row.role == Known::Value(Role::Detached));
+    // An arbiter only votes.
+    let detached = detached.filter(|row| checks::has_rejoined(situation, &row.pod) != Verdict::Holds);
     found.extend(detached.map(|row| {
         let measured = format!("{} takes no part in the cluster", row.pod);
         Rule::NotReady.transient(measured).limit("all current members must be in the cluster")

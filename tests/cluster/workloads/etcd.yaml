@@ -50,6 +50,7 @@ spec:
         - --initial-advertise-peer-urls=http://$(POD).etcd:2380
         - --initial-cluster=etcd-0=http://etcd-0.etcd:2380,etcd-1=http://etcd-1.etcd:2380,etcd-2=http://etcd-2.etcd:2380
         - --initial-cluster-token=shop
+        - --initial-cluster-state=new
         # Prevents elections on a busy machine.
         - --heartbeat-interval=500
         - --election-timeout=5000

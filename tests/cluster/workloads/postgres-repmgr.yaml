@@ -1,4 +1,5 @@
 # PostgreSQL under repmgrd, which elects a standby when the primary is gone. A member that finds a primary at its start re-clones it.
+# Clients connect through HAProxy, which asks each member for its role.
 apiVersion: v1
 kind: Service
 metadata: {name: db, labels: {app: db}}
@@ -51,6 +52,53 @@ data:
     trap 'pg_ctl stop -m fast; exit' TERM
     repmgrd -f /tmp/repmgr.conf --daemonize=false --no-pid-file &
     wait $!
+  is-primary.sh: |
+    #!/bin/sh
+    [ "$(PGCONNECT_TIMEOUT=2 psql -h "$HAPROXY_SERVER_ADDR" -U postgres -Atc 'SELECT pg_is_in_recovery()')" = f ]
+  haproxy.cfg: |
+    global
+      external-check preserve-env
+      insecure-fork-wanted
+      maxconn 100
+    resolvers cluster
+      parse-resolv-conf
+      hold valid 1s
+      hold nx 1s
+    listen primary
+      bind :5432
+      timeout connect 2s
+      timeout client 1h
+      timeout server 1h
+      option external-check
+      external-check path /usr/lib/postgresql/17/bin
+      external-check command /scripts/is-primary.sh
+      default-server check inter 2s fall 1 rise 1 on-marked-down shutdown-sessions resolvers cluster init-addr none
+      server db-0 "db-0.db.${NAMESPACE}.svc.cluster.local:5432"
+      server db-1 "db-1.db.${NAMESPACE}.svc.cluster.local:5432"
+      server db-2 "db-2.db.${NAMESPACE}.svc.cluster.local:5432"
+---
+apiVersion: v1
+kind: Service
+metadata: {name: db-haproxy}
+spec:
+  selector: {app: db-haproxy}
+  ports: [{name: postgres, port: 5432}]
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: proxy, labels: {app: db-haproxy}}
+spec:
+  terminationGracePeriodSeconds: 1
+  containers:
+  - name: haproxy
+    image: docker.io/local/repmgr:5
+    imagePullPolicy: IfNotPresent
+    command: [haproxy, -f, /scripts/haproxy.cfg]
+    env:
+    - {name: PGPASSWORD, value: not-a-secret}
+    - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+    volumeMounts: [{name: scripts, mountPath: /scripts}]
+  volumes: [{name: scripts, configMap: {name: db, defaultMode: 0o755}}]
 ---
 apiVersion: apps/v1
 kind: StatefulSet

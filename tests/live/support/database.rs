@@ -254,6 +254,7 @@ impl Database {
                 return proves(format!("killed at {last} steps"));
             }
             assert!(!short(&report).contains("stopped at step"), "{}", short(&report));
+            assert!(!codes(&report).contains(&"pvc-lost"), "{}", short(&report));
             // Until the failed primary is stopped, a failover starts again.
             let is_outdated =
                 finding(&report, "unfinished-run")["next"].as_str().is_some_and(|next| next.contains("undo"));

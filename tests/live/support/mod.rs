@@ -58,6 +58,8 @@ const MAX_OUTPUT_CHARS: usize = 2000;
 
 /// A namespace that is deleted at the end. A failed test leaves it to be examined, until the next one starts.
 pub(crate) struct Namespace {
+    /// A flag for every command that queries the members, if their client starts slowly.
+    pub(crate) probe_timeout: Option<&'static str>,
     pub(crate) name: String,
     /// The kubeconfig of the program, if it does not run as the administrator.
     kubeconfig: OnceLock<PathBuf>,
@@ -190,7 +192,7 @@ impl Namespace {
         let name = format!("live-{test}-{}", std::process::id());
         run("kubectl", &["create", "namespace", &name]).ok();
         cluster::mark("namespace", &name);
-        Self { name, kubeconfig: OnceLock::new() }
+        Self { probe_timeout: None, name, kubeconfig: OnceLock::new() }
     }
 
     /// Runs kubectl in the namespace.
@@ -249,7 +251,11 @@ impl Namespace {
 
     /// Runs the program. kubectl would take more CPU time to start than the plugin takes to run; [`Running`] uses it.
     pub(crate) fn stateful(&self, arguments: &[&str]) -> CommandResult {
-        CommandResult::of(self.program("kubectl-stateful").args(arguments).args(["-n", &self.name]), |_| ())
+        let timeout = self.probe_timeout.filter(|_| arguments[0] != "undo");
+        CommandResult::of(
+            self.program("kubectl-stateful").args(arguments).args(timeout).args(["-n", &self.name]),
+            |_| (),
+        )
     }
 
     /// Returns the report for the database of a StatefulSet.

@@ -124,3 +124,22 @@ fn other_charts_are_healthy() {
 fn clusters_of_operators_are_healthy() {
     assert_healthy(include_str!("../../installations/operators.txt"), 16);
 }
+
+#[test]
+fn promote_prints_the_way_of_an_operator_with_the_names_of_this_database() {
+    for (name, command) in [
+        ("mysql-operator", "kubectl exec orders-1 -n shop -c mysql -- mysql -ulocalroot"),
+        ("percona-mysql", "kubectl delete pod orders-mysql-0 -n shop"),
+        (
+            "crunchy-pgo",
+            r#""targetInstance":"orders-main-zt9c"}}}}' && kubectl annotate postgrescluster orders -n shop"#,
+        ),
+    ] {
+        let mut all = Installation::all(include_str!("../../installations/operators.txt"));
+        let installation = all.find(|one| one.name == name).unwrap();
+        let scene = installation.install();
+        serve(&installation, &scene);
+        let refused = scene.run(&["promote", installation.databases[0].sets[0], "--dry-run"]).expect_exit(4);
+        assert!(refused.contains(command), "{refused:?}");
+    }
+}

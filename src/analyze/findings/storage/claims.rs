@@ -45,7 +45,12 @@ fn check_claim(
     if claim.meta.deleting.is_some() {
         findings.push(terminating_finding(context, ordinal, pvc));
     } else if claim.phase == "Lost" {
-        findings.extend((!ordinal.is_fenced()).then(|| lost_finding(ordinal, pvc, claim)));
+        // In the middle of an exchange, the other member has this volume already.
+        let holder = pvc
+            .volume
+            .and_then(|volume| context.index.claim(context.namespace(), volume.claim.as_ref()?.name.as_str()));
+        let is_half_exchanged = holder.is_some_and(|holder| holder.is_exchanged && holder.meta.uid != claim.meta.uid);
+        findings.extend((!ordinal.is_fenced() && !is_half_exchanged).then(|| lost_finding(ordinal, pvc, claim)));
     } else if claim.phase == "Pending" {
         findings.extend(check_pending(context, pvc, claim));
     } else {
@@ -92,7 +97,10 @@ fn lost_finding(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, claim: &Cl
     let volume = claim.volume.as_ref().map_or_else(|| "its PV".to_owned(), |volume| format!("pv/{volume}"));
     let finding = Finding::new(Severity::Critical, Code::ClaimLost, &pvc.name, "is Lost");
     Finding { form: Form::Cause { plural: finding.predicate.clone() }, ..finding }
-        .evidence(format!("{volume} does not exist"))
+        .evidence(format!(
+            "{volume} {}",
+            if pvc.volume.is_some() { "is no longer bound to it" } else { "does not exist" }
+        ))
         .why(if ordinal.is_running() {
             "do not delete or restart the pods: they still use the data, but a new pod could not mount it"
         } else {

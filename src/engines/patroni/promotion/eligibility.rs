@@ -3,15 +3,11 @@
 use super::Switchover;
 use crate::engine::answer::one_line;
 use crate::engines::patroni::rest::{ClusterMember, ClusterView};
-use crate::model::{Objection, PodName, Rule, SyncState, Topology, Workload};
-
-/// A label on every StatefulSet of Crunchy PGO.
-const PGO: &str = "postgres-operator.crunchydata.com/cluster";
+use crate::model::{Objection, PodName, Rule, SyncState, Topology};
 
 /// Lists all objections to the candidate.
 pub(super) fn objections(switchover: &Switchover<'_>, cluster: &ClusterView) -> Vec<Objection> {
-    let mut objections: Vec<Objection> = check_not_pgo(switchover.request.workload).into_iter().collect();
-    objections.extend(check_not_paused(switchover, cluster));
+    let mut objections = check_not_paused(switchover, cluster);
     objections.extend(check_none_scheduled(cluster));
     objections.extend(check_leader(switchover, cluster));
     objections.extend(check_all_streaming(switchover, cluster));
@@ -19,15 +15,6 @@ pub(super) fn objections(switchover: &Switchover<'_>, cluster: &ClusterView) -> 
     objections.extend(check_replay_active(switchover.answers.topology, &switchover.request.candidate.name()));
     objections.extend(check_sync_standby(switchover, cluster));
     objections
-}
-
-/// Patroni under Crunchy PGO accepts requests only with a client certificate of the operator.
-pub(super) fn check_not_pgo(workload: &Workload) -> Option<Objection> {
-    let labels = &workload.meta.labels;
-    let measured = format!("managed by Crunchy PGO (label {PGO})");
-    let rule = "its Patroni accepts API requests only with a client certificate of the operator";
-    let hint = "run `patronictl switchover` in container database";
-    labels.contains_key(PGO).then(|| Rule::Owner.permanent(measured).limit(rule).hint(hint))
 }
 
 fn check_not_paused(switchover: &Switchover<'_>, cluster: &ClusterView) -> Vec<Objection> {

@@ -45,8 +45,7 @@ impl Failover<'_> {
     }
 
     fn objections(&self, cluster: &ClusterView) -> Vec<Objection> {
-        let mut objections: Vec<Objection> = eligibility::check_not_pgo(self.request.workload).into_iter().collect();
-        objections.extend(eligibility::check_none_scheduled(cluster));
+        let mut objections = Vec::from_iter(eligibility::check_none_scheduled(cluster));
         objections.extend(self.check_lock_expired(cluster));
         objections
             .extend(eligibility::check_promotable(cluster.member(self.listed_candidate()), self.listed_candidate()));

@@ -1,13 +1,15 @@
 # Defines `read_leader`, which prints the leader in the DCS, and `is_running_primary`, which checks the role of the local server.
 read_leader() {
-  fetch "$base/cluster" | tr '{' '\n' | sed -n '/"role": *"leader"/s/.*"name": *"\([^"]*\)".*/\1/p'
+  row=$(fetch "$base/cluster" | tr '{' '\n' | lines_like '*"role": "leader"*')
+  row=${row#*'"name": "'}
+  printf %s "${row%%\"*}"
 }
 is_running_primary() {
   case $(fetch "$base/patroni") in *'"state": "running"'*'"role": "'[pm]*) return 0 ;; esac
   return 1
 }
 # After it has accepted a switchover, Patroni runs a checkpoint while it still reports the server as running.
-is_in_checkpoint() { cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' '\n' | grep -q '^postgres: .* CHECKPOINT'; }
+is_in_checkpoint() { [ -n "$(cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' '\n' | lines_like 'postgres: * CHECKPOINT*')" ]; }
 # Waits for the leader, until $deadline, and sets $outcome: `new` for $2; `other` for neither $1 nor $2; `old` when $1 has
 # remained the leader, with its server running, for 5 s: an accepted request would have begun to stop that server; else `unknown`.
 wait_for_leader() {

@@ -4,8 +4,7 @@ name=$(env_or_file PATRONI_RESTAPI_USERNAME)
 password=$(env_or_file PATRONI_RESTAPI_PASSWORD)
 post() {
   if command -v curl >/dev/null 2>&1; then
-    quoted=$(printf %s "$name:$password" | sed 's/[\\"]/\\&/g')
-    if [ -n "$name" ]; then printf 'user = "%s"\n' "$quoted"; fi |
+    if [ -n "$name" ]; then printf 'user = "%s"\n' "$(escaped "$name:$password")"; fi |
       curl -sk --noproxy '*' --config - --connect-timeout 2 --max-time 45 -H 'Content-Type: application/json' \
         --data "$2" -w '\n%{http_code}\n' "$base$1" || true
   else
@@ -28,7 +27,15 @@ print(answer.read().decode(errors="replace"), answer.status, sep="\n")' "$base$1
   fi
 }
 # Prints the text of a response in one line.
-response_text() { printf '%s\n' "$1" | sed '$d' | sed 's/<[^>]*>//g' | tr -s ' \n' ' '; }
+response_text() {
+  text=${1%[0-9][0-9][0-9]}
+  # An error of the web server is a page of HTML.
+  while case $text in *'<'*'>'*) true ;; *) false ;; esac do
+    after=${text#*<}
+    text=${text%%<*}${after#*>}
+  done
+  printf %s "$text" | tr -s ' \n' ' '
+}
 # Ends the script if the status $1 means that no requests are accepted from here.
 check_authorized() {
   case $1 in

@@ -136,16 +136,11 @@ fn a_switchover_is_refused_for_reasons_that_patroni_checks_late_or_not_at_all() 
 }
 
 #[test]
-fn a_switchover_is_refused_without_a_response_and_under_crunchy_pgo() {
+fn a_switchover_is_refused_without_a_response() {
     let mut unresponsive = outputs("quorum", UNCHANGED);
     unresponsive.retain(|output| !(output.pod.as_str() == "pg-2" && output.id == "patroni"));
     let refused = promotion_for_workload(&Workload::default(), &unresponsive, "pg-1");
     assert_eq!(objections(&refused), [("unresponsive", "Patroni on pg-2 does not respond: not queried")]);
-    let mut workload = Workload::default();
-    workload.meta.labels.insert("postgres-operator.crunchydata.com/cluster".to_owned(), "hippo".to_owned());
-    let refused = promotion_for_workload(&workload, &outputs("quorum", UNCHANGED), "pg-1");
-    assert_eq!(refused.objections[0].rule.code(), "owner");
-    assert!(refused.objections[0].hint.as_ref().is_some_and(|hint| hint.contains("patronictl switchover")));
 }
 
 #[test]

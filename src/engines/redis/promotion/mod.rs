@@ -80,7 +80,7 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
 /// Sentinel, or the nodes of a Redis Cluster.
 pub(super) const MANAGER: FailoverManager = FailoverManager {
     is_active: |answers| is_managed(&read_pods(answers.pods, answers.outputs)),
-    overrules_operator: false,
+    overrules_operator: |_| false,
     check_no_other: |answers| check_no_other_sentinels(&read_pods(answers.pods, answers.outputs)),
     stays_primary: |member| vec![check::is_master(member), check::sentinels_report_master(member)],
     forget_former_pods: |answers, after_restart| {

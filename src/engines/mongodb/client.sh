@@ -1,0 +1,42 @@
+# Defines `evaluate`, which runs JavaScript in mongosh, or in the shell `mongo` of old images. The password is in no command line.
+client=mongosh
+command -v mongosh >/dev/null 2>&1 || client=mongo
+command -v "$client" >/dev/null 2>&1 || no_client "no mongosh or mongo found"
+user=$(env_or_file MONGO_INITDB_ROOT_USERNAME MONGODB_ROOT_USER)
+password=$(env_or_file MONGO_INITDB_ROOT_PASSWORD MONGODB_ROOT_PASSWORD) database=admin
+# The Percona Operator for MongoDB has a user that can only read.
+if [ -z "$password" ]; then
+  user=$(env_or_file MONGODB_CLUSTER_MONITOR_USER) password=$(env_or_file MONGODB_CLUSTER_MONITOR_PASSWORD)
+fi
+evaluate() { # SCRIPT ARGUMENT...
+  script=$1
+  shift
+  arguments=
+  for argument; do arguments="$arguments\"$(escaped "$argument")\","; done
+  # The old shell cannot read its environment.
+  printf '%s\n' "${user:-root}" "$password" "$database" |
+    CLIENT_USER=${user:-root} CLIENT_PASSWORD=$password CLIENT_DATABASE=$database HOME=/tmp "$client" --quiet --norc --nodb --eval '
+var isMongosh = typeof process === "object", args = ['"$arguments"'];
+var login = isMongosh ? [process.env.CLIENT_USER, process.env.CLIENT_PASSWORD, process.env.CLIENT_DATABASE] : cat("/dev/stdin").split("\n");
+function logIn(host) {
+  var server = new Mongo(host || "127.0.0.1:'"${MONGODB_PORT_NUMBER:-27017}"'");
+  // An arbiter has no users, but reports its role without a login.
+  if (login[1]) try { server.getDB(login[2]).auth(login[0], login[1]); } catch (error) {}
+  return server.getDB("admin");
+}
+function run(server, command) {
+  var reply = server.runCommand(command);
+  if (!reply.ok) throw new Error(reply.errmsg);
+  return reply;
+}
+function isPrimary(server) { return run(server, {isMaster: 1}).ismaster; }
+'"$script"'
+undefined'
+}
+# Ends the script with the result of such JavaScript, which can be repeated.
+change() {
+  if output=$(evaluate "$@" 2>&1); then ok; else code=$?; fi
+  # With an arbiter, some changes are refused until an administrator sets a default write concern.
+  case $output in *setDefaultRWConcern*) failed "$output" ;; esac
+  exit_on_error "$code" "$output"
+}

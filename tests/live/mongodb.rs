@@ -1,0 +1,194 @@
+//! A replica set of MongoDB with a key file, under a client that writes with the write concern `majority`.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use crate::migrate::migrate_member;
+use crate::restart::restart;
+use crate::support::{Namespace, eventually, load_image, proves, row, rows, short, workload};
+
+/// Prints the time of each acknowledged write, which is also its ID.
+const WRITER: &str = r#"for (;; sleep(100)) try {
+  var id = Date.now(), reply = db.runCommand({insert: "written", documents: [{_id: id}], writeConcern: {w: "majority"}});
+  if (reply.n === 1 && !reply.writeConcernError) print(id);
+} catch (error) {}"#;
+
+pub(crate) struct ReplicaSet {
+    pub(crate) namespace: Namespace,
+    shell: &'static str,
+}
+
+impl ReplicaSet {
+    pub(crate) fn start(version: &str, test: &str) -> Self {
+        load_image(&format!("mongodb:{version}"));
+        let mut manifest = workload("mongodb").replace("mongo:8.0", &format!("mongo:{version}"));
+        let shell = if version == "8.0" { "mongosh" } else { "mongo" };
+        if shell == "mongo" {
+            manifest = manifest.replace("--setParameter shutdownTimeoutMillisForSignaledShutdown=3000", "");
+        }
+        let mut set = Self { namespace: Namespace::new(&format!("mongo-{test}")), shell };
+        set.namespace.probe_timeout = Some("--probe-timeout=30s");
+        set.namespace.start(&manifest, "mongo", 3);
+        set.until_healthy(3);
+        let uri = "mongodb://root:not-a-secret@mongo-0.mongo,mongo-1.mongo,mongo-2.mongo/shop?replicaSet=shop&authSource=admin";
+        let image = format!("--image=docker.io/library/mongo:{version}");
+        set.namespace
+            .kubectl(&["run", "client", &image, "--command", "--", shell, "--quiet", uri, "--eval", WRITER])
+            .ok();
+        set.namespace.kubectl(&["wait", "pod/client", "--for=condition=Ready"]).ok();
+        set.until_written();
+        set
+    }
+
+    /// Waits for a primary, and for secondaries that are safe to stop.
+    #[track_caller]
+    pub(crate) fn until_healthy(&self, members: usize) -> Value {
+        self.namespace.until("mongo", "a healthy replica set", |report| {
+            let secondaries =
+                rows(report).iter().filter(|row| row["role"]["value"] == "replica" && row["safe"]["answer"] == "yes");
+            report["head"]["primaries"]["value"][0].is_string() && secondaries.count() == members - 1
+        })
+    }
+
+    #[track_caller]
+    pub(crate) fn eval(&self, pod: &str, script: &str) -> String {
+        let login = [
+            "--quiet",
+            "-u",
+            "root",
+            "-p",
+            "not-a-secret",
+            "--authenticationDatabase",
+            "admin",
+            "shop",
+            "--eval",
+            script,
+        ];
+        self.namespace.exec(pod, &[&[self.shell], &login[..]].concat()).ok()
+    }
+
+    pub(crate) fn acknowledged(&self) -> Vec<u64> {
+        numbers(&self.namespace.kubectl(&["logs", "client"]).ok())
+    }
+
+    #[track_caller]
+    pub(crate) fn until_written(&self) {
+        let before = self.acknowledged().len();
+        eventually("a write", || (self.acknowledged().len() > before).then_some(()).ok_or_else(String::new));
+    }
+
+    /// The longest time between two acknowledged writes, in milliseconds.
+    fn longest_pause(&self) -> u64 {
+        self.acknowledged().windows(2).map(|pair| pair[1] - pair[0]).max().expect("writes")
+    }
+
+    #[track_caller]
+    pub(crate) fn assert_has_every_write(&self, pod: &str) {
+        self.until_written();
+        let acknowledged = self.acknowledged();
+        let read = r#"db.getMongo().setReadPref("nearest"); print(db.written.distinct("_id").join("\n"))"#;
+        eventually(&format!("all writes on {pod}"), || {
+            let stored: BTreeSet<u64> = numbers(&self.eval(pod, read)).into_iter().collect();
+            let lost = acknowledged.iter().filter(|id| !stored.contains(id)).count();
+            if lost == 0 { Ok(()) } else { Err(format!("{lost} are missing")) }
+        });
+    }
+
+    #[track_caller]
+    pub(crate) fn run(&self, line: &str) -> String {
+        self.namespace.changes(&line.split(' ').chain(["--yes"]).collect::<Vec<_>>()).combined()
+    }
+
+    #[track_caller]
+    fn switch_over(&self, times: usize) {
+        for turn in 1..=times {
+            let to = format!("mongo-{}", turn % 3);
+            self.run(&format!("promote mongo --to {to}"));
+            assert_eq!(self.eval(&to, "print(db.isMaster().ismaster)").trim(), "true");
+        }
+        self.assert_has_every_write("mongo-0");
+        let pause = self.longest_pause();
+        assert!(pause < 5000, "no write for {pause} ms: an election has stalled");
+        proves(format!(
+            "{times} switchovers end on the chosen member and lose no write; the longest pause is {pause} ms"
+        ));
+    }
+}
+
+fn numbers(text: &str) -> Vec<u64> {
+    text.lines().filter_map(|line| line.parse().ok()).collect()
+}
+
+fn life_cycle(set: &ReplicaSet) {
+    let namespace = &set.namespace;
+    let report = set.until_healthy(3);
+    assert!(row(&report, "mongo-1")["sessions"]["value"].is_object(), "{}", short(&report));
+    assert!(!namespace.screen("mongo").contains("not-a-secret"));
+
+    set.run("rebuild mongo-0");
+    set.assert_has_every_write("mongo-0");
+    proves("the member that would initiate a replica set on an empty volume is rebuilt");
+
+    set.run("scale-up mongo --by 1");
+    set.assert_has_every_write("mongo-3");
+    set.run("scale-down mongo --by 1");
+    assert_eq!(set.eval("mongo-1", "print(rs.conf().members.length)").trim(), "3");
+    set.run("undo mongo");
+    set.until_healthy(4);
+    set.assert_has_every_write("mongo-3");
+    proves("a member is added, removed, and added again by the undo");
+}
+
+#[test]
+fn mongodb_members_are_promoted_rebuilt_added_and_removed() {
+    let set = ReplicaSet::start("8.0", "members");
+    set.switch_over(1);
+    life_cycle(&set);
+}
+
+/// The longer tests use the old shell: mongosh needs seconds of CPU time for each call.
+#[test]
+fn twenty_switchovers_of_mongodb_never_stall() {
+    ReplicaSet::start("4.2", "switchovers").switch_over(20);
+}
+
+#[test]
+fn the_old_shell_of_mongodb_is_enough() {
+    let set = ReplicaSet::start("4.2", "old-shell");
+    assert!(restart(&set.namespace, "mongo", &["mongo"]).contains("switchover from mongo-0 to mongo-1"));
+    life_cycle(&set);
+}
+
+#[test]
+fn priorities_hidden_members_and_arbiters_of_mongodb_are_respected() {
+    let set = ReplicaSet::start("4.2", "settings");
+    let namespace = &set.namespace;
+    namespace.kubectl(&["scale", "statefulset", "mongo", "--replicas", "5"]).ok();
+    namespace.wait_for_ready_pods("mongo", 5);
+    set.eval(
+        "mongo-0",
+        r#"rs.add({host: "mongo-3.mongo:27017", hidden: true, priority: 0, votes: 0}); rs.addArb("mongo-4.mongo:27017");
+           var config = rs.conf(); config.members[0].priority = 5; rs.reconfig(config)"#,
+    );
+    let report = namespace.until("mongo", "a hidden member and an arbiter", |report| {
+        row(report, "mongo-3")["shownAs"] == "hidden"
+            && row(report, "mongo-4")["shownAs"] == "arbiter"
+            && rows(report).iter().filter(|row| row["safe"]["answer"] == "yes").count() == 1
+    });
+    // Of four voters, a majority of three needs all that have data.
+    assert_eq!(row(&report, "mongo-3")["safe"]["answer"], "yes", "{}", short(&report));
+    namespace.screen("mongo");
+    namespace.refuses(&["promote", "mongo", "--to", "3"], &["mongo-3 is hidden"]);
+
+    set.run("scale-down mongo --by 1");
+    assert!(set.run("promote mongo --to 1").contains("mongo-0 has a higher priority (5 against 1)"));
+    let is_back = |report: &Value| report["head"]["primaries"]["value"][0] == "mongo-0";
+    namespace.until("mongo", "the preferred primary", is_back);
+    proves("a higher priority takes the role back, as the plan says");
+
+    let done = migrate_member(namespace, "mongo-0", &[]);
+    namespace.until("mongo", "the preferred primary", is_back);
+    set.assert_has_every_write("mongo-0");
+    proves(format!("the preferred primary is migrated: {done}"));
+}
