@@ -117,6 +117,9 @@ impl Checker<'_> {
                     may_exchange: true,
                     ..Promote::default()
                 };
+                if planner::needs_recovery(&situation) {
+                    return Some(planner::recovery_objections(&situation, &planner::positions(&situation), &request));
+                }
                 match planner::candidates(&promoted(&request)?, &request) {
                     Ok(candidates) => candidates.into_iter().next().map(|best| best.objections),
                     Err(refusal) => Some(refusal.objections),

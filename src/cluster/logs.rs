@@ -1,9 +1,9 @@
-//! Reads the last lines of a container.
+//! Reads the log of a container.
 
 use std::time::Duration;
 
 use super::{Cluster, ClusterError};
-use crate::model::{ContainerName, Pod};
+use crate::model::{ContainerName, Namespace, Pod};
 
 /// The number of lines.
 const LINES: u32 = 50;
@@ -25,9 +25,29 @@ impl Cluster {
         container: &ContainerName,
         is_previous: bool,
     ) -> Result<String, ClusterError> {
-        let (namespace, name) = (&pod.meta.namespace, &pod.meta.name);
+        let query = format!("previous={is_previous}&tailLines={LINES}&");
+        self.read_log(&pod.meta.namespace, &pod.meta.name, container, &query).await
+    }
+
+    /// Reads the beginning of the log of a container.
+    pub(crate) async fn log(
+        &self,
+        namespace: &Namespace,
+        pod: &str,
+        container: &ContainerName,
+    ) -> Result<String, ClusterError> {
+        self.read_log(namespace, pod, container, "").await
+    }
+
+    async fn read_log(
+        &self,
+        namespace: &Namespace,
+        name: &str,
+        container: &ContainerName,
+        query: &str,
+    ) -> Result<String, ClusterError> {
         let path = format!(
-            "/api/v1/namespaces/{namespace}/pods/{name}/log?container={container}&previous={is_previous}&tailLines={LINES}&limitBytes={MAX_BYTES}"
+            "/api/v1/namespaces/{namespace}/pods/{name}/log?container={container}&{query}limitBytes={MAX_BYTES}"
         );
         let response = tokio::time::timeout(TIMEOUT, self.get_once(&path, "*/*", "get pods/log")).await;
         let body = response.map_err(|_| ClusterError::TimedOut(format!("{TIMEOUT:?} for the log of {name}")))??;

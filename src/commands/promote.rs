@@ -1,5 +1,6 @@
 //! `promote`: makes another member the primary, by switchover or failover.
 
+use std::cell::RefCell;
 use std::time::Duration;
 
 use super::Context;
@@ -15,10 +16,11 @@ use crate::execute::effects::network_policies;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{Journals, StoredRuns};
 use crate::model::{NodeName, Objection, PodName, Snapshot, Workload, parse_ordinal};
-use crate::plan::{Effect, Plan, Step, Timeout, WorkloadRef};
+use crate::phrase::kubectl;
+use crate::plan::{Effect, Goal, Plan, Step, Timeout, WorkloadRef};
 use crate::planner::{
-    Candidate, Promote, Refusal, Situation, candidates, is_step_down, measure_data_loss, no_replica, promote,
-    promoted_set, repair, transfer,
+    Candidate, Promote, Refusal, Situation, candidates, is_step_down, lead_shards, measure_data_loss, needs_recovery,
+    no_replica, positions, promote, promoted_set, recover, repair, transfer,
 };
 use crate::{collect, view};
 
@@ -43,7 +45,7 @@ pub struct Args {
     /// Fail unless this pod is the primary now
     #[arg(long, value_name = "POD|ORDINAL")]
     expected_primary: Option<String>,
-    /// Fail over from a primary that does not respond; the data loss is measured first, if its volume can be read
+    /// Fail over from a primary that does not respond, or start a cluster again that has lost its majority; the data loss is measured first, if the volumes can be read
     #[arg(long, conflicts_with = "wait_for_restart")]
     failover: bool,
     /// Maximum data loss with --failover, in bytes of WAL (PostgreSQL), or `any`; a network volume is read on another node [default: ask; 0 with --yes]
@@ -112,29 +114,29 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         expected: args.expected_primary.as_deref().map(|word| parse_member(sets, word)).transpose()?,
         last_promoted: runs.last_promoted().cloned(),
         last_fencing: runs.last_fencing().cloned(),
-        is_unattended: args.plan.change.skips_confirmation(),
-        overrides: args.allow.overrides(),
-        path: match args.wait_for_restart {
-            None => SwitchoverPath::Auto,
-            Some(WaitForRestart::Always) => SwitchoverPath::Safe,
-            Some(WaitForRestart::Never) => SwitchoverPath::Fast,
-        },
-        verify_write: args.verify_write,
-        replaces_pod: false,
-        may_exchange: true,
-        failover: args.failover.then_some(match args.accept_loss {
-            Some(accepted) => accepted,
-            None if args.plan.change.skips_confirmation() => AcceptedLoss::Bytes(0),
-            None => AcceptedLoss::Confirm,
-        }),
-        step_timeout: args.step_timeout.map(to_timeout),
+        ..args.request()
     };
     let command = PromoteCommand { change: &change, input: &input, criteria: &criteria, request: &request };
+    if args.failover && needs_recovery(&command.situation(&snapshot)?) {
+        return command.recover(WorkloadRef::of(workload), requested.as_ref()).await;
+    }
     if is_step_down(&command.situation(&snapshot)?) {
         let build_plan = async || {
             let (snapshot, now) = (input.read(context, &cluster, &criteria).await?, (context.now)());
             let plan = transfer(&command.situation(&snapshot)?, requested.as_ref(), &request, run_id(now), now);
             plan.map_err(|refusal| change.refusal_failure(&refusal))
+        };
+        return change.plan_and_run(WorkloadRef::of(workload), build_plan).await;
+    }
+    if let Some(to) = &requested
+        && let Some(plan) = command.lead_shards(&snapshot, to)?
+    {
+        if plan.phases.is_empty() {
+            context.ui.status(&format!("{to} is already the primary of its shards: nothing to do"));
+            return Ok(());
+        }
+        let build_plan = async || {
+            Ok(command.lead_shards(&input.read(context, &cluster, &criteria).await?, to)?.unwrap_or(plan.clone()))
         };
         return change.plan_and_run(WorkloadRef::of(workload), build_plan).await;
     }
@@ -152,6 +154,34 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let Some(to) = command.choose(&snapshot, requested.as_ref())? else { return Ok(()) };
     let build_plan = async || command.plan(input.read(context, &cluster, &criteria).await?, &to).await;
     change.plan_and_run(WorkloadRef::of(workload), build_plan).await
+}
+
+impl Args {
+    /// The request, as far as the options alone determine it.
+    fn request(&self) -> Promote {
+        let is_unattended = self.plan.change.skips_confirmation();
+        Promote {
+            expected: None,
+            last_promoted: None,
+            last_fencing: None,
+            is_unattended,
+            overrides: self.allow.overrides(),
+            path: match self.wait_for_restart {
+                None => SwitchoverPath::Auto,
+                Some(WaitForRestart::Always) => SwitchoverPath::Safe,
+                Some(WaitForRestart::Never) => SwitchoverPath::Fast,
+            },
+            verify_write: self.verify_write,
+            replaces_pod: false,
+            may_exchange: true,
+            failover: self.failover.then_some(match self.accept_loss {
+                Some(accepted) => accepted,
+                None if is_unattended => AcceptedLoss::Bytes(0),
+                None => AcceptedLoss::Confirm,
+            }),
+            step_timeout: self.step_timeout.map(to_timeout),
+        }
+    }
 }
 
 /// The best candidate on another node, for a primary that is migrated off its node.
@@ -218,6 +248,40 @@ impl PromoteCommand<'_> {
         Ok(Situation::new(snapshot, uid, self.input.container.as_deref(), self.criteria).unwrap_or(named))
     }
 
+    /// Starts a cluster without a majority again, after a first run if positions must be read from volumes.
+    async fn recover(&self, workload: WorkloadRef, to: Option<&PodName>) -> Result<(), Failure> {
+        let (change, ui) = (self.change, &self.change.context.ui);
+        let (goal, shown) = (RefCell::new(None), RefCell::new(String::new()));
+        let build_plan = async || {
+            let snapshot = self.input.read(change.context, change.cluster, self.criteria).await?;
+            let (situation, now) = (self.input.situation(&snapshot, self.criteria)?, (change.context.now)());
+            let plan = recover(&situation, to, self.request, run_id(now), now);
+            goal.replace(plan.as_ref().ok().map(|plan| plan.goal.clone()));
+            let newest = if let Some(Goal::Recover { from }) = goal.borrow().clone() { Some(from) } else { None };
+            let table = view::candidates::positions(&positions(&situation), newest.as_ref(), &ui.stderr_screen());
+            if shown.replace(table.clone()) != table {
+                ui.print_stderr(&format!("{table}\n"));
+            }
+            plan.map_err(|refusal| change.refusal_failure(&refusal))
+        };
+        change.plan_and_run(workload.clone(), &build_plan).await?;
+        if !change.applies_changes() || goal.take() != Some(Goal::ReadPositions) {
+            return Ok(());
+        }
+        ui.print_stderr("\n");
+        let undo = kubectl("stateful undo {} -n {}", &[&workload.name, &workload.namespace]);
+        let hint = format!("the members that were read stay fenced, until the recovery or `{undo}`");
+        let still_fenced =
+            |failure: Failure| if failure.kind == FailureKind::Refused { failure.hint(hint) } else { failure };
+        change.plan_and_run(workload, &build_plan).await.map_err(still_fenced)
+    }
+
+    fn lead_shards(&self, snapshot: &Snapshot, to: &PodName) -> Result<Option<Plan>, Failure> {
+        let now = (self.change.context.now)();
+        let plan = lead_shards(&self.situation(snapshot)?, to, self.request, run_id(now), now);
+        plan.map_err(|refusal| self.change.refusal_failure(&refusal))
+    }
+
     /// The primary for a repair of replication: the requested member or, if there is no primary, the first that loses no data.
     fn member_to_repair(
         &self,
@@ -265,12 +329,9 @@ impl PromoteCommand<'_> {
     fn choose(&self, snapshot: &Snapshot, requested: Option<&PodName>) -> Result<Option<PodName>, Failure> {
         let ui = &self.change.context.ui;
         let situation = self.situation(snapshot)?;
-        if let Some(to) = requested.filter(|to| situation.is_sole_primary(to)) {
-            ui.status(&format!("{to} is already the primary: nothing to do"));
-            return Ok(None);
-        }
-        if let Some(to) = requested.filter(|to| situation.is_leader(to)) {
-            ui.status(&format!("{to} is already the leader: nothing to do"));
+        if let Some(to) = requested.filter(|to| situation.is_sole_primary(to) || situation.is_leader(to)) {
+            let role = if situation.is_primary(to) { "primary" } else { "leader" };
+            ui.status(&format!("{to} is already the {role}: nothing to do"));
             return Ok(None);
         }
         if requested.is_none() && situation.is_sharded() {
@@ -319,7 +380,7 @@ impl PromoteCommand<'_> {
         let helper_of =
             |step: &'_ Step| if let Effect::RunHelperPod(helper) = &step.effect { Some(helper.clone()) } else { None };
         let helper = plan.steps().find_map(helper_of)?;
-        let (port, to, from) = (helper.port?, &helper.input.pod, &helper.member);
+        let (port, to, from) = (helper.port?, &helper.input.as_ref()?.pod, &helper.member);
         let labels = &snapshot.pods.iter().find(|pod| pod.meta.uid == to.uid)?.meta.labels;
         let namespace = &plan.workload.namespace;
         match network_policies::blocking_helper_pod(self.change.cluster, namespace, &plan.id, labels, port).await {

@@ -11,6 +11,7 @@ pub(crate) mod peers;
 pub(crate) mod probed;
 pub(crate) mod promotion;
 pub(crate) mod rebuild;
+pub(crate) mod recovery;
 pub(crate) mod removal;
 pub(crate) mod replication;
 mod restart;
@@ -36,6 +37,7 @@ pub use promotion::{
 };
 pub(crate) use rebuild::Resync;
 pub use rebuild::{Rebuild, RebuildRequest};
+pub use recovery::{DataPlace, EMPTY, Recovering, Recovery, Start, Survivor};
 pub(crate) use removal::RemovalMethod;
 pub use removal::{ProbeAnswers, Removal, RemovalRequest};
 pub use restart::{Maintenance, Restart};
@@ -76,6 +78,8 @@ pub struct Engine {
     /// Switchover and failover; `None` if `promote` does not support them.
     pub promoter: Option<Promoter>,
     pub leader_transfer: LeaderTransfer,
+    /// How this cluster starts again without its majority; `None` if it needs none, or the plugin cannot do that.
+    pub recovery: fn(&Workload, &ProbeAnswers<'_>) -> Option<&'static dyn Recovery>,
 }
 
 /// How far the members are copies of each other.
@@ -135,6 +139,7 @@ impl Engine {
         resync: Resync::Never("it is unknown whether an empty member resyncs from the others"),
         promoter: None,
         leader_transfer: LeaderTransfer::Unknown,
+        recovery: |_, _| None,
     };
 
     /// Whether it stands for a system that is not known, and so has no way to query roles.
@@ -176,6 +181,10 @@ impl Engine {
         for member in topology.members.iter_mut().filter(|member| member.role.value().is_none()) {
             member.obstacle = self.obstacle(&member.pod, outputs);
         }
+        let answers = ProbeAnswers { pods, outputs, topology: &topology };
+        topology.has_lost_majority = topology.serving().next().is_none()
+            && pods.len().max(workload.replicas as usize) > 1
+            && (self.recovery)(workload, &answers).is_some_and(|recovery| !recovery.can_elect(&answers));
         topology
     }
 
@@ -211,6 +220,7 @@ impl Engine {
         };
         let verdict = verdict.or_else(|| self.conditions.iter().find_map(|judge| judge(check, answers)));
         let verdict = verdict.or_else(|| condition::judge::<Leadership>(check, answers));
+        let verdict = verdict.or_else(|| condition::judge::<Recovering>(check, answers));
         verdict.unwrap_or_else(|| Verdict::broken(format!("{} has no check named {}", self.title, check.code)))
     }
 

@@ -13,12 +13,16 @@ pub(crate) struct Operations {
     pub(crate) pipes: &'static [(Definition, Definition)],
     /// Those that only revert a preparation of a promotion, and change neither roles nor data.
     pub(crate) cleanups: &'static [Definition],
+    /// Those that run the server itself in a helper pod, each with the text that it logs when the work is done. Their commands may begin
+    /// with assignments of variables.
+    pub(crate) servers: &'static [(Definition, &'static str)],
     /// Returns the lookup that must precede an operation, if any.
     pub(crate) id_lookup: fn(&Operation) -> Option<IdLookup>,
 }
 
 impl Operations {
-    pub(crate) const NONE: Self = Self { definitions: &[], pipes: &[], cleanups: &[], id_lookup: |_| None };
+    pub(crate) const NONE: Self =
+        Self { definitions: &[], pipes: &[], cleanups: &[], servers: &[], id_lookup: |_| None };
 }
 
 /// How an operation gets the ID of a member that did not exist when the plan was made.

@@ -269,7 +269,7 @@ pub struct Rejoin {
     /// The command of the helper pod.
     pub operation: Operation,
     /// The command whose output the helper pod reads.
-    pub input: Process,
+    pub input: Option<Process>,
     /// The port of that command's pod to which the helper pod connects, if any.
     pub port: Option<u16>,
     pub timeout: Timeout,
@@ -282,12 +282,31 @@ pub struct Rejoin {
 }
 
 impl Rejoin {
+    /// A helper pod that needs no other member.
+    pub(crate) fn alone(description: String, operation: Operation) -> Self {
+        Self {
+            description,
+            operation,
+            input: None,
+            port: None,
+            timeout: Timeout::seconds(1800),
+            why: "it changes the data".to_owned(),
+            rejoined_when: Vec::new(),
+            after: Vec::new(),
+        }
+    }
+
+    /// A helper pod that reports the position of a member.
+    pub(crate) fn reading(member: &PodName, operation: Operation) -> Self {
+        Self::alone(format!("read the position of {member} from its volumes, in a helper pod"), operation)
+    }
+
     /// A helper pod that only reads the volumes of the failed primary `from`.
     pub(crate) fn measuring(from: &str, operation: Operation, input: Process) -> Self {
         Self {
             description: format!("measure the data loss on the volumes of {from}, in a helper pod on another node"),
             operation,
-            input,
+            input: Some(input),
             port: None,
             // Without the Node object, Kubernetes detaches a volume only after six minutes.
             timeout: Timeout::seconds(600),

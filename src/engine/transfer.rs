@@ -22,12 +22,20 @@ pub enum LeaderTransfer {
     ToCandidate(PlanTransfer),
     /// The leader steps down, and the others elect whom they like.
     StepDown(PlanTransfer),
+    /// Each shard has a leader. This step makes a member that of all its shards; `None` if it is.
+    OfShards(fn(&ProbeAnswers<'_>, &MemberServer) -> Result<Option<Step>, Objection>),
 }
 
 impl LeaderTransfer {
-    /// The sentence of [`Self::Manual`].
+    /// What to do instead of choosing a candidate.
     pub fn hint(self) -> Option<&'static str> {
-        if let Self::Manual(hint) = self { Some(hint) } else { None }
+        match self {
+            Self::Manual(hint) => Some(hint),
+            Self::OfShards(_) => {
+                Some("the shards elect by themselves; `promote --to POD` makes one member the primary of its shards")
+            }
+            Self::Unknown | Self::ToCandidate(_) | Self::StepDown(_) => None,
+        }
     }
 
     /// The function that plans it, if the plugin can do it.

@@ -143,6 +143,11 @@ pub fn is_pipe(from: &Operation, into: &Operation) -> bool {
         .any(|(sender, receiver)| sender.name == from.name && receiver.name == into.name)
 }
 
+/// The text in its log with which the helper pod of an operation is done, if that does not end by itself.
+pub fn awaited_log(operation: &Operation) -> Option<&'static str> {
+    operations().flat_map(|all| all.servers).find(|(server, _)| server.name == operation.name).map(|(_, text)| *text)
+}
+
 /// Whether an operation only reverts a preparation of a promotion, and changes neither roles nor data.
 pub fn is_cleanup(operation: &Operation) -> bool {
     operations().flat_map(|all| all.cleanups).any(|cleanup| cleanup.name == operation.name)

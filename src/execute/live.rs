@@ -16,10 +16,12 @@ use super::evictions::Eviction;
 use super::target::{ExecutionTarget, SendError, send_sequentially};
 use crate::cluster::{Cluster, ClusterError, Command, RequestMode, Scope};
 use crate::collect::{self, Keep, Probing, ReadRequest};
-use crate::model::{AddressList, ContainerName, Known, Measure, Outcome, Pod, PodName, Probe, Script, Snapshot};
+use crate::model::{
+    AddressList, ContainerName, Known, Measure, Outcome, Pod, PodName, Probe, Script, Snapshot, UNREADABLE,
+};
 use crate::plan::{
-    BoundVolume, Effect, EndpointTarget, HELPER_INPUT, HelperPod, ObjectRef, Operation, Plan, Process, Relocation,
-    RequiredReads, Stage, Timeout,
+    BoundVolume, Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, ObjectRef, Operation, Plan, Process,
+    Relocation, RequiredReads, Stage, Timeout,
 };
 use crate::{engines, planner};
 
@@ -321,15 +323,16 @@ impl<'a> LiveCluster<'a> {
         self.exec_mutating(into, Some(&text)).await.map(|_| ())
     }
 
-    /// Starts a helper pod, and writes its input file.
+    /// Starts a helper pod, and writes its input file. Without one, it is done only with the work of the pod.
     async fn run_helper_pod(&self, helper: &HelperPod) -> Result<(), SendError> {
         let argv = self.argv(&helper.operation).await?;
-        match helper::create(self.cluster, &self.plan.workload, &self.plan.id, helper, &argv).await {
-            Ok(HelperState::Starting(why)) => return Err(SendError::RetryLater(why)),
-            Ok(HelperState::Succeeded) => return Ok(()),
-            Ok(HelperState::Running) => {}
-            Err(error) => return Err(error.into()),
-        }
+        let state = helper::create(self.cluster, &self.plan.workload, &self.plan.id, helper, &argv).await?;
+        let input = match (state, &helper.input) {
+            (HelperState::Starting(why), _) => return Err(SendError::RetryLater(why)),
+            (state, None) => return Box::pin(self.finish_helper_pod(helper, state)).await,
+            (HelperState::Running, Some(input)) => input,
+            (HelperState::Succeeded | HelperState::Failed(_), Some(_)) => return Ok(()),
+        };
         let save = Command {
             namespace: &self.plan.workload.namespace,
             pod: PodName(helper.name.clone()),
@@ -337,11 +340,45 @@ impl<'a> LiveCluster<'a> {
             name: "save-input",
             argv: Script::argv(SAVE_LINE, &[HELPER_INPUT]),
         };
-        self.pipe(&helper.input, &save).await
+        self.pipe(input, &save).await
+    }
+
+    /// Takes the result of a helper pod that has ended, or whose server has logged that it is done.
+    async fn finish_helper_pod(&self, helper: &HelperPod, state: HelperState) -> Result<(), SendError> {
+        let (cluster, workload) = (self.cluster, &self.plan.workload);
+        let result = match (state, engines::awaited_log(&helper.operation)) {
+            (HelperState::Failed(output), _) => Err(helper::failure(&output)),
+            (HelperState::Succeeded, None) => {
+                Ok(helper::report(cluster, workload, &helper.name).await?.unwrap_or_default())
+            }
+            (HelperState::Succeeded, Some(_)) => Err("the server has stopped".to_owned()),
+            (_, awaited) => {
+                let log = async || cluster.log(&workload.namespace, &helper.name, &helper.container).await;
+                let line = match awaited {
+                    Some(text) => log().await?.lines().find(|line| line.contains(text)).map(str::to_owned),
+                    None => None,
+                };
+                Ok(line.ok_or_else(|| SendError::RetryLater("the helper pod is at work".to_owned()))?)
+            }
+        };
+        match result {
+            _ if helper.records_position => {
+                let fence = Fence { cluster, namespace: &workload.namespace, volumes: helper.volumes.fenced() };
+                Ok(fence.record_position(&result.unwrap_or_else(|why| format!("{UNREADABLE}{why}"))).await?)
+            }
+            Ok(_) => Ok(()),
+            Err(why) => {
+                // So that `resume` runs it again.
+                helper::delete(cluster, workload, &helper.name, &[]).await?;
+                Err(SendError::Refused(format!("the helper pod has failed: {why}")))
+            }
+        }
     }
 
     async fn delete_helper_pod(&self, name: &str, member: &PodName, fenced: &[BoundVolume]) -> Result<(), SendError> {
+        // Positions have a table of their own.
         let report = helper::report(self.cluster, &self.plan.workload, name).await?;
+        let report = report.filter(|_| self.plan.goal != Goal::ReadPositions);
         self.reports.borrow_mut().extend(report.map(|report| format!("measured on the volumes of {member}: {report}")));
         require_done(helper::delete(self.cluster, &self.plan.workload, name, fenced).await?)
     }

@@ -49,9 +49,9 @@ pub use scheduling::{AntiAffinityTerm, SchedulingRules, Toleration};
 pub use script::{Outcome, Script};
 pub use snapshot::{Answer, Gap, Probe, ProbeOutput, Resource, RunState, Snapshot, UnfinishedRun};
 pub use storage::{
-    Claim, ClaimReference, DATA_SINCE_ANNOTATION, Expansion, FENCE_LABEL, FENCED_UID, NodeTerm, PROVISIONED_BY,
-    RETAINED_DATA_LABEL, RETAINED_LABEL, ResizeStatus, RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL, StorageClass,
-    Volume, VolumeUsage, copy_claim_name, is_fence_reference, lent_claim_name, retained_for,
+    Claim, ClaimReference, DATA_SINCE_ANNOTATION, Expansion, FENCE_LABEL, FENCED_UID, NodeTerm, POSITION_ANNOTATION,
+    PROVISIONED_BY, RETAINED_DATA_LABEL, RETAINED_LABEL, ResizeStatus, RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL,
+    StorageClass, UNREADABLE, Volume, VolumeUsage, copy_claim_name, is_fence_reference, lent_claim_name, retained_for,
 };
 pub use subject::{Nouns, Subject};
 pub use topology::{

@@ -73,6 +73,14 @@ impl Pod {
         self.meta.deleting.is_none() && self.condition("Ready").is_some_and(|ready| ready.status == "True")
     }
 
+    /// Whether all containers run, and those that are not ready would be as the primary.
+    pub fn awaits_promotion(&self) -> bool {
+        let asks_for_role =
+            |name: &ContainerName| self.containers.iter().any(|one| one.name == *name && one.is_ready_only_as_primary);
+        let mut unready = self.container_states.iter().filter(|state| !state.init && !state.ready).peekable();
+        unready.peek().is_some() && unready.all(|state| self.runs(&state.name) && asks_for_role(&state.name))
+    }
+
     /// The revision of the template that the pod was created from.
     pub fn revision(&self) -> Option<&str> {
         self.meta.labels.get(REVISION_LABEL).map(String::as_str)

@@ -66,11 +66,14 @@ pub struct Snapshot {
 impl Snapshot {
     /// The PVCs of a member that name a PV, each with that PV.
     pub fn volumes_of(&self, set: &Workload, member: &PodName) -> impl Iterator<Item = (&Claim, &Volume)> {
-        set.claims_of(member).into_iter().filter_map(move |(_, name)| {
-            let claim =
-                self.claims.iter().find(|one| one.meta.namespace == set.meta.namespace && one.meta.name == name)?;
-            Some((claim, self.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)?))
-        })
+        set.claims_of(member).into_iter().filter_map(move |(_, name)| self.volume_of(set, &name))
+    }
+
+    /// A PVC in the namespace of a StatefulSet, with its PV.
+    pub fn volume_of(&self, set: &Workload, claim: &str) -> Option<(&Claim, &Volume)> {
+        let claim =
+            self.claims.iter().find(|one| one.meta.namespace == set.meta.namespace && one.meta.name == claim)?;
+        Some((claim, self.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)?))
     }
 
     /// Records why a resource could not be read completely. The first reason counts.

@@ -32,6 +32,12 @@ pub const FENCED_UID: &str = "fenced";
 /// The annotation of a PVC that has taken over the volume of an older one, with the creation time of that.
 pub const DATA_SINCE_ANNOTATION: &str = "kubectl-stateful.io/data-since";
 
+/// The annotation of a fenced PVC with what a helper pod has read on its volume. It ends with the fence.
+pub const POSITION_ANNOTATION: &str = "kubectl-stateful.io/position";
+
+/// Begins the value of [`POSITION_ANNOTATION`] if the helper pod has failed.
+pub const UNREADABLE: &str = "unreadable: ";
+
 /// The name of the temporary PVC with which a helper pod mounts the fenced volume of a PVC.
 pub fn lent_claim_name(claim: &str) -> String {
     format!("kubectl-stateful-fenced-{claim}")
@@ -135,6 +141,8 @@ pub struct Claim {
     pub meta: Meta,
     /// Whether it has got the volume of another member. The creation time in `meta` is then that of the PVC of that member.
     pub is_exchanged: bool,
+    /// The value of [`POSITION_ANNOTATION`].
+    pub position: Option<String>,
     /// `Pending`, `Bound` or `Lost`.
     pub phase: String,
     /// The requested storage class.

@@ -28,6 +28,9 @@ pub struct Recognised {
 pub struct Topology {
     /// The server's version.
     pub version: Known<String>,
+    /// Whether no member accepts writes, none will by itself, and the engine can start the cluster from one member.
+    #[serde(skip)]
+    pub has_lost_majority: bool,
     /// One member for every pod of the database, in the order of ordinals.
     pub members: Vec<Member>,
     /// Who decides the roles. The analysis sets it, because it also depends on the pod templates.
@@ -89,6 +92,7 @@ impl Topology {
             version: Known::unknown(why),
             members: pods.into_iter().map(|pod| Member::unknown(pod, why)).collect(),
             authority: Authority::Unknown,
+            has_lost_majority: false,
             sync: None,
             slots: Vec::new(),
             members_without_pod: Known::unknown(why),
@@ -147,6 +151,11 @@ impl Topology {
     /// The members that are the primary, or the leader of their peers.
     pub fn leaders(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|member| member.is_leader || member.role == Known::Value(Role::Primary))
+    }
+
+    /// The members that accept writes.
+    pub fn serving(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|member| matches!(member.role, Known::Value(Role::Primary | Role::Peer)))
     }
 
     /// The members that report the primary role.

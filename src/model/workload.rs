@@ -249,6 +249,7 @@ pub struct PodTemplate {
 
 /// A container, as far as it is needed to detect an engine. Values of environment variables are never kept.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct ContainerSpec {
     /// The container's name.
     pub name: ContainerName,
@@ -262,10 +263,14 @@ pub struct ContainerSpec {
     pub mounts: Vec<(String, String)>,
     /// The mount paths that show only a part of their volume, each with its `subPath` or `subPathExpr`.
     pub sub_paths: BTreeMap<String, String>,
-    /// The data directory, if `PGDATA` or `--datadir` sets it.
+    /// The data directory, if `PGDATA`, `--datadir` or `--data-dir` sets it.
     pub data_directory: Option<String>,
+    /// The options of etcd for the TLS between its members, without their prefix `--peer-`: `cert-file=/tls/peer.crt`.
+    pub peer_options: Vec<String>,
     /// Whether it has a readiness probe. Without one, "ready" only means "started".
     pub readiness_probe: bool,
+    /// Whether that probe asks for the role, so that a Service of all members leads to the primary.
+    pub is_ready_only_as_primary: bool,
     /// Whether it starts the server with the image's own entrypoint. A `command`, or a script in `args`, may do anything.
     pub uses_image_entrypoint: bool,
     /// Whether it has an option for disaster recovery with which etcd or Galera starts without the other members.

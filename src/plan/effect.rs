@@ -235,7 +235,10 @@ pub struct HelperPod {
     /// The command that it runs. It may start once [`HELPER_INPUT`] exists.
     pub operation: Operation,
     /// The command whose output is written to [`HELPER_INPUT`]; it may be a secret, so it is only held in memory.
-    pub input: Process,
+    pub input: Option<Process>,
+    /// Whether its report, or else its failure, is recorded on the first PVC of the member.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub records_position: bool,
     /// The port of the pod of `input` to which it connects, if any.
     pub port: Option<u16>,
 }
@@ -367,7 +370,9 @@ impl Effect {
                 vec![of(one), of(other)]
             }
             Self::PipeToNewPod { from, member, operation, .. } => vec![of(from), (member.as_str(), operation)],
-            Self::RunHelperPod(helper) => vec![of(&helper.input), (helper.member.as_str(), &helper.operation)],
+            Self::RunHelperPod(helper) => {
+                helper.input.iter().map(of).chain([(helper.member.as_str(), &helper.operation)]).collect()
+            }
             _ => Vec::new(),
         }
     }
@@ -486,6 +491,7 @@ impl HelperPod {
                 .map(|(verb, kind)| Permission::new(verb, "", kind)),
         );
         needed.push(Permission::new("get", "apps", "statefulsets"));
+        needed.extend(self.input.is_none().then(|| Permission::new("get", "", "pods/log")));
         needed
     }
 }

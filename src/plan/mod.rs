@@ -138,6 +138,12 @@ pub enum Goal {
     },
     /// Make the leader step down, so that the others elect one.
     StepDown { pod: PodName },
+    /// Make a member the leader of all its shards.
+    LeadShards { pod: PodName },
+    /// Read the positions of the members of a cluster without a majority whose servers do not run.
+    ReadPositions,
+    /// Start such a cluster again from the data of one member.
+    Recover { from: PodName },
     /// Migrate a member to another node.
     Migrate {
         pod: PodName,
@@ -199,6 +205,9 @@ impl std::fmt::Display for Goal {
                 write!(f, "{} {primary} <-> {candidate}", if *failover { "failover" } else { "promote" })
             }
             Self::StepDown { pod } => write!(f, "step down {pod}"),
+            Self::LeadShards { pod } => write!(f, "promote {pod} in its shards"),
+            Self::ReadPositions => write!(f, "read positions"),
+            Self::Recover { from } => write!(f, "recover from {from}"),
             Self::Cleanup => write!(f, "cleanup"),
             Self::Restart { pod } => write!(f, "restart {pod}"),
             Self::Rollout { held: true } => write!(f, "hold rollout"),

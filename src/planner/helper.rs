@@ -31,9 +31,21 @@ pub(super) fn steps(
             Undo::by(delete.effect.clone(), delete.applied_when.clone(), delete.ensures.clone())
         }
     };
-    let ensures = vec![Check::Helper(name.clone(), HelperIs::Successful)];
+    // Without an input, the effect itself waits for the end.
+    let ensures = Vec::from_iter(input.as_ref().map(|_| Check::Helper(name.clone(), HelperIs::Successful)));
     let (member, container) = (member.clone(), container.clone());
-    let pod = HelperPod { name, member, volumes, node, container, description, operation, input, port };
+    let pod = HelperPod {
+        name,
+        member,
+        volumes,
+        node,
+        container,
+        description,
+        operation,
+        input,
+        port,
+        records_position: false,
+    };
     [Step { ensures, ..Step::idempotent(Effect::RunHelperPod(Box::new(pod)), undo, timeout) }, delete]
 }
 

@@ -6,6 +6,7 @@
 //!             scale_down   the plan of a scale-down
 //!             scale_up     the plan of a scale-up
 //!             promote      the candidates and the plan of a promotion
+//!             recover      the plans for a cluster without a majority
 //!             migrate      the plan of a migration
 //!             restart      the order and the plans of a rolling restart
 //!             resize       the plans for larger volumes, another template, and CPU and memory
@@ -22,6 +23,7 @@ mod helper;
 mod migrate;
 mod objections;
 mod promote;
+mod recover;
 mod resize;
 mod restart;
 mod scale;
@@ -36,9 +38,10 @@ pub use migrate::{
     Cleanup, Migrate, Strategy, choose_volume, cleanup, members_with_leftovers, migrate, migration_state,
 };
 pub use promote::{
-    Candidate, Promote, candidates, is_step_down, measure_data_loss, no_replica, promote, promoted_set, repair,
-    transfer,
+    Candidate, Promote, candidates, is_step_down, lead_shards, measure_data_loss, no_replica, promote, promoted_set,
+    repair, transfer,
 };
+pub use recover::{Position, Source, needs_recovery, objections as recovery_objections, positions, recover};
 pub use resize::{
     ContainerResize, ContainerSizes, Quota, check_fit, check_quotas, plan_recreation, resize_containers, storage_notes,
     usage_probe,

@@ -56,7 +56,10 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
         Effect::HoldRollout { set, .. } | Effect::SetTemplate { set, .. } => plan.statefulsets().any(|own| own == set),
         Effect::DeletePod { grace_seconds, .. } => {
             *grace_seconds > 0
-                || matches!(plan.goal, Goal::Migrate { empty: true, .. } | Goal::Exchange { failover: true, .. })
+                || matches!(
+                    plan.goal,
+                    Goal::Migrate { empty: true, .. } | Goal::Exchange { failover: true, .. } | Goal::Recover { .. }
+                )
         }
         Effect::Fence { member, volumes, .. } => are_of_member(volumes, member),
         Effect::Rebind(rebinding) => {
@@ -67,7 +70,7 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
         Effect::RunHelperPod(helper) => {
             helper.name == helper_pod_name(&helper.member)
                 && are_of_member(helper.volumes.fenced(), &helper.member)
-                && engines::is_pipe(&helper.input.operation, &helper.operation)
+                && helper.input.iter().all(|input| engines::is_pipe(&input.operation, &helper.operation))
         }
         Effect::Pipe { from, into, .. } => engines::is_pipe(&from.operation, &into.operation),
         Effect::PipeToNewPod { from, operation, .. } => engines::is_pipe(&from.operation, operation),

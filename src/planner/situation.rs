@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use crate::analyze::facts::route::Routes;
 use crate::analyze::facts::{Facts, Head, NodeIndex, PodState, Row};
 use crate::analyze::{Analysis, Criteria};
-use crate::engine::{Engine, ProbeAnswers, RemovalRequest};
+use crate::engine::{Engine, ProbeAnswers, Recovery, RemovalRequest};
 use crate::engines;
 use crate::model::{
     Accepted, Change, Claim, ClaimName, Command, ContainerName, Finding, Known, Namespace, Node, NodeName, Objection,
@@ -234,6 +234,23 @@ impl<'a> Situation<'a> {
     /// The node that a volume is pinned to, if only one can use it.
     pub(super) fn pinned_node(&self, volume: &Volume) -> Option<String> {
         self.nodes.reach(volume).node().map(str::to_owned)
+    }
+
+    /// The node that a volume of a member is pinned to.
+    pub(super) fn pinned_node_of(&self, member: &PodName) -> Option<NodeName> {
+        let mut volumes = self.snapshot.volumes_of(self.set_of(member.as_str()), member);
+        volumes.find_map(|(_, volume)| self.pinned_node(volume)).map(NodeName)
+    }
+
+    /// How the cluster starts again without its majority.
+    pub(super) fn recovery(&self) -> Option<&'static dyn Recovery> {
+        self.with_answers(|answers| (self.engine.recovery)(self.workload, answers))
+    }
+
+    /// The container of the server of a member, which may have no pod.
+    pub(super) fn container_of(&self, member: &PodName) -> ContainerName {
+        let pod = super::promote::clients::pod_or_template(self, member);
+        self.container(&pod).or_else(|| self.server_container()).unwrap_or_default()
     }
 
     /// The node of a member.

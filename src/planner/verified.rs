@@ -19,13 +19,20 @@ pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan,
         | Goal::Promote { .. }
         | Goal::Exchange { .. }
         | Goal::StepDown { .. }
+        | Goal::LeadShards { .. }
         | Goal::Migrate { .. }
         | Goal::Restart { .. } => !engine.is_verified,
         Goal::ScaleUp { .. } if plan.steps().any(|step| matches!(step.effect, Effect::RunHelperPod(_))) => {
             !engine.is_rebuild_verified()
         }
         Goal::ScaleUp { .. } => !engine.addition.is_verified,
-        Goal::Cleanup | Goal::Resize(_) | Goal::Snapshot | Goal::Rollout { .. } | Goal::Undo { .. } => false,
+        Goal::ReadPositions
+        | Goal::Recover { .. }
+        | Goal::Cleanup
+        | Goal::Resize(_)
+        | Goal::Snapshot
+        | Goal::Rollout { .. }
+        | Goal::Undo { .. } => false,
     };
     let Some(engine) = engines::by_name(&plan.engine).filter(is_untested) else {
         return Ok(plan);

@@ -3,9 +3,9 @@
 use super::style::{BAD, DIM, GOOD, HEADLINE, PLAIN};
 use super::table::{self, Cell, Column, OPTIONAL_RANK};
 use super::{Layout, Screen};
-use crate::model::{Known, Objection, SyncState};
+use crate::model::{Known, Objection, PodName, SyncState};
 use crate::phrase;
-use crate::planner::Candidate;
+use crate::planner::{Candidate, Position, Source};
 
 /// Writes the candidates and marks `chosen`.
 pub fn candidates(found: &[Candidate], chosen: Option<&str>, screen: &Screen) -> String {
@@ -16,9 +16,7 @@ pub fn candidates(found: &[Candidate], chosen: Option<&str>, screen: &Screen) ->
     };
     let mut columns = vec![
         column("CANDIDATE", 0, &|candidate| {
-            let pod = candidate.row.pod.as_str();
-            let mark = if chosen == Some(pod) { "> " } else { "  " };
-            Cell::styled(format!("{mark}{pod}"), if chosen == Some(pod) { HEADLINE } else { PLAIN })
+            marked(candidate.row.pod.as_str(), chosen == Some(candidate.row.pod.as_str()))
         }),
         column("LAG", 0, &lag),
         column("TIMELINE", 3, &|candidate| {
@@ -31,12 +29,36 @@ pub fn candidates(found: &[Candidate], chosen: Option<&str>, screen: &Screen) ->
         column("ZONE", OPTIONAL_RANK, &|candidate| candidate.row.zone.as_ref().map_or_else(Cell::none, Cell::new)),
         column("ELIGIBLE", 0, &eligibility),
     ];
+    write(&mut columns, screen)
+}
+
+fn write(columns: &mut Vec<Column>, screen: &Screen) -> String {
     columns.retain(|column| column.rank == 0 || column.is_filled());
     let max_width = Layout::default().available_width(screen);
-    table::fit(&mut columns, max_width);
+    table::fit(columns, max_width);
     let mut out = String::new();
-    table::write(&mut out, &columns, true, max_width, screen);
+    table::write(&mut out, columns, true, max_width, screen);
     out
+}
+
+/// Writes the positions of a cluster without a majority, and marks the member from which it starts.
+pub fn positions(all: &[Position], chosen: Option<&PodName>, screen: &Screen) -> String {
+    let column =
+        |title, rank, cell: &dyn Fn(&Position) -> Cell| Column { title, rank, cells: all.iter().map(cell).collect() };
+    let mut columns = vec![
+        column("MEMBER", 0, &|one| marked(one.member.as_str(), chosen == Some(&one.member))),
+        column("NODE", 2, &|one| one.node.as_ref().map_or_else(Cell::none, |node| Cell::new(node.as_str()))),
+        column("POSITION", 0, &|one| match &one.source {
+            Source::Server(position) | Source::Volume(position) => Cell::new(position),
+            Source::Unread => Cell::styled("to be read from its volume", DIM),
+            Source::Lost(why) => Cell::styled(format!("unknown: {why}"), BAD),
+        }),
+    ];
+    write(&mut columns, screen)
+}
+
+fn marked(pod: &str, is_chosen: bool) -> Cell {
+    if is_chosen { Cell::styled(format!("> {pod}"), HEADLINE) } else { Cell::styled(format!("  {pod}"), PLAIN) }
 }
 
 fn lag(candidate: &Candidate) -> Cell {

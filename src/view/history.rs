@@ -67,6 +67,9 @@ fn operation(goal: &Goal) -> String {
         | Goal::Promote { .. }
         | Goal::Exchange { .. }
         | Goal::StepDown { .. }
+        | Goal::LeadShards { .. }
+        | Goal::ReadPositions
+        | Goal::Recover { .. }
         | Goal::Migrate { .. }
         | Goal::Restart { .. }
         | Goal::Rollout { .. }

@@ -77,7 +77,6 @@ fn draw_risks(out: &mut String, plan: &Plan, screen: &Screen) {
 /// Writes the ways back for each former primary that is down after a promotion.
 pub fn ways_back(plan: &Plan, screen: &Screen) -> String {
     let (mut out, set) = (String::new(), &plan.workload);
-    let Some(to) = plan.goal.new_primary() else { return out };
     for AbsentMember { pod, node, is_cordoned, is_fenced } in &plan.absent {
         let state = if *is_fenced { "is fenced, and its volume is kept" } else { "becomes a replica when it returns" };
         out.push('\n');
@@ -99,7 +98,7 @@ pub fn ways_back(plan: &Plan, screen: &Screen) -> String {
             (Some(_), false) => "if it is gone",
         }
         .to_owned();
-        let rejoin = Request::Promote { database: set.name.clone(), to: Some(to.clone()) };
+        let rejoin = Request::Promote { database: set.name.clone(), to: plan.goal.new_primary().cloned() };
         let width = back.as_ref().unwrap_or(&gone).len();
         for (condition, request) in
             back.map(|back| (back, rejoin)).into_iter().chain([(gone, Request::Rebuild(pod.clone()))])
@@ -191,10 +190,15 @@ fn headline(plan: &Plan) -> String {
         }
         Goal::Migrate { pod, to: None, empty: true, .. } => format!("rebuild {pod} with new volumes"),
         Goal::Migrate { pod, from, to: None, .. } => format!("migrate {pod} and its volumes off {from}"),
+        Goal::ReadPositions => "find the member with the newest data".to_owned(),
+        Goal::Recover { from } => format!("start the cluster again from the data of {from}"),
         Goal::Cleanup => "clean up after migrations and rebuilds".to_owned(),
-        Goal::StepDown { .. } | Goal::Restart { .. } | Goal::Resize(_) | Goal::Snapshot | Goal::Rollout { .. } => {
-            plan.goal.to_string()
-        }
+        Goal::StepDown { .. }
+        | Goal::LeadShards { .. }
+        | Goal::Restart { .. }
+        | Goal::Resize(_)
+        | Goal::Snapshot
+        | Goal::Rollout { .. } => plan.goal.to_string(),
         Goal::Undo { of } => format!("undo run {of}"),
     };
     let headline =

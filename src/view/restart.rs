@@ -113,6 +113,9 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
         Goal::Promote { .. }
         | Goal::Exchange { .. }
         | Goal::StepDown { .. }
+        | Goal::LeadShards { .. }
+        | Goal::ReadPositions
+        | Goal::Recover { .. }
         | Goal::Rollout { .. }
         | Goal::Resize(_)
         | Goal::Snapshot

@@ -88,7 +88,29 @@ struct Container {
     #[prost(message, repeated, tag = "9")]
     volume_mounts: Vec<Mount>,
     #[prost(message, optional, tag = "11")]
-    readiness_probe: Option<Ignored>,
+    readiness_probe: Option<Probe>,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
+#[serde(default)]
+struct Probe {
+    #[prost(message, optional, tag = "1")]
+    #[serde(flatten)]
+    handler: Option<ProbeHandler>,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
+#[serde(default)]
+struct ProbeHandler {
+    #[prost(message, optional, tag = "1")]
+    exec: Option<ExecAction>,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
+#[serde(default)]
+struct ExecAction {
+    #[prost(string, repeated, tag = "1")]
+    command: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
@@ -289,12 +311,21 @@ impl From<Container> for model::ContainerSpec {
             |word: &String| word.contains("-force-new-cluster") || word.replace('_', "-") == "--wsrep-new-cluster";
         let variable =
             raw.env.iter().find(|variable| variable.name == "PGDATA").map(|variable| variable.value.as_str());
-        let option = || raw.command.iter().chain(&raw.args).find_map(|word| word.strip_prefix("--datadir="));
+        let words = || raw.command.iter().chain(&raw.args).flat_map(|text| text.split_whitespace());
+        let option = || {
+            let separate = || words().skip_while(|word| *word != "--data-dir").nth(1);
+            let joined = words().find_map(|word| word.strip_prefix("--datadir=").or(word.strip_prefix("--data-dir=")));
+            Some(joined.or_else(separate)?.trim_matches(['"', '\'']))
+        };
         let sub_path = |mount: &Mount| {
             Some((mount.path.clone(), super::non_empty(format!("{}{}", mount.sub_path, mount.sub_path_expr))?))
         };
+        let probe = raw.readiness_probe.as_ref().and_then(|probe| probe.handler.as_ref()?.exec.as_ref());
+        let probe = probe.map(|exec| exec.command.join(" ")).unwrap_or_default();
         Self {
+            is_ready_only_as_primary: probe.contains("role:master") && !probe.contains("slave"),
             data_directory: variable.or_else(option).map(str::to_owned),
+            peer_options: words().filter_map(|word| word.strip_prefix("--peer-")).map(str::to_owned).collect(),
             sub_paths: raw.volume_mounts.iter().filter_map(sub_path).collect(),
             forces_new_cluster: raw.command.iter().chain(&raw.args).any(is_forcing)
                 || raw.env.iter().any(|variable| variable.name.ends_with("_NEW_CLUSTER")),

@@ -94,8 +94,10 @@ impl From<Claim> for model::Claim {
         let metadata = raw.metadata.unwrap_or_default();
         // The age of a PVC stands for that of its data.
         let data_since = metadata.annotations.get(model::DATA_SINCE_ANNOTATION).and_then(|time| time.parse().ok());
+        let position = metadata.annotations.get(model::POSITION_ANNOTATION).cloned();
         let meta: model::Meta = metadata.into();
         Self {
+            position,
             meta: model::Meta { created: data_since.or(meta.created), ..meta },
             is_exchanged: data_since.is_some(),
             resize_status: status.resize_status(requested_bytes),

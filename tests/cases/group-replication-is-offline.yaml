@@ -1,6 +1,6 @@
 # All members have restarted, and none has bootstrapped the group
 # cause: member-not-serving pod/db-0
-# shows: largest GTID set
+# shows: promote db --failover
 apiVersion: v1
 kind: List
 items:

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use kubectl_stateful::engine::LeaderTransfer;
 use kubectl_stateful::engines::{ENGINES, by_name};
 
 /// The index of the column `scale-down`, not counting the engine's column.
@@ -41,9 +42,9 @@ fn rows(text: &str) -> Vec<(&str, Vec<&str>)> {
     table(text).into_iter().skip(2).map(row).collect()
 }
 
-/// Whether a cell links to a live test, of either depth.
+/// Whether a cell links to a live test, of any depth.
 fn is_live(cell: &str) -> bool {
-    cell.starts_with("[core") || cell.starts_with("[live")
+    ["[core", "[live", "[supplied"].iter().any(|depth| cell.starts_with(depth))
 }
 
 /// Returns the error in a cell, if there is one.
@@ -109,7 +110,8 @@ fn the_readme_promises_changes_without_a_flag_only_for_verified_engines() {
             |line: &&str| line.split(['|', ',']).any(|name| engine.title.split(", ").next() == Some(name.trim()));
         let line = table(&readme).into_iter().find(lists).unwrap_or_else(|| panic!("{} is missing", engine.title));
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
-        let can_promote = engine.promoter.is_some() || engine.leader_transfer.planner().is_some();
+        let can_promote = engine.promoter.is_some()
+            || !matches!(engine.leader_transfer, LeaderTransfer::Unknown | LeaderTransfer::Manual(_));
         assert_eq!((cells[3].starts_with("yes"), cells[4] != "-"), (engine.is_verified, can_promote), "{line}");
     }
 }

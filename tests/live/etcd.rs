@@ -58,7 +58,7 @@ fn make_the_last_one_the_leader(namespace: &Namespace) {
 }
 
 #[test]
-fn etcd_members_are_migrated_removed_and_added_again() {
+pub(crate) fn etcd_members_are_migrated_removed_and_added_again() {
     let namespace = Namespace::new("etcd");
     namespace.start(&workload("etcd"), "etcd", 3);
     // A busy kubelet can time out once, which is a finding.
@@ -128,14 +128,9 @@ fn the_removed_member_is_added_again(namespace: &Namespace) {
     proves(format!("a removed member does not start on its old volume, and the finding suggests `{typed}`"));
 
     let up = ["scale-up", "etcd", "--replicas", "3", "--delete-pvcs", "--yes"];
-    namespace.refuses(&up[..4], &["pass --delete-pvcs", "set --initial-cluster-state=existing in the pod template"]);
-    // Two members have no quorum while one of them restarts.
-    let partitioned = "  updateStrategy: {rollingUpdate: {partition: 2}}\n  replicas: 2";
-    namespace.apply(&workload("etcd").replace("state=new", "state=existing").replace("  replicas: 3", partitioned));
+    namespace.refuses(&up[..4], &["pass --delete-pvcs"]);
     namespace.changes(&up);
     namespace.until("etcd", "three voting members", is_healthy);
     assert_eq!(kept(namespace, "etcd-2"), "kept\n".repeat(10));
-    proves(
-        "scale-up refuses a template that bootstraps a cluster; then it adds a learner, which gets every key and a vote",
-    );
+    proves("although the template bootstraps a cluster, scale-up adds a learner, which gets every key and a vote");
 }

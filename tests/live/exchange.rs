@@ -129,7 +129,7 @@ fn the_first_member_of_postgresql_gets_the_volume_of_a_standby() {
 }
 
 #[test]
-fn postgres_on_local_volumes() {
+pub(crate) fn postgres_on_local_volumes() {
     life_cycle(POSTGRES, &postgres("local-path"));
 }
 

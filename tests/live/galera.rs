@@ -94,7 +94,6 @@ fn the_majority_is_lost(namespace: &Namespace) {
     let refused = GALERA.try_sql(namespace, "ga-0", "INSERT INTO shop.kept VALUES (5)");
     assert!(refused.code != 0 && refused.stderr.contains("ERROR 1047"), "{refused:?}");
     namespace.refuses(&allowed, &["ga-0 does not accept queries", "ga-1 does not respond"]);
-    namespace.refuses(&["promote", "ga", "--failover", "--to", "0"], &["only a replica can be promoted"]);
     proves("without a majority the last member accepts no writes; this is reported, and no pod is safe to stop");
 
     thaw(&frozen);

@@ -78,7 +78,7 @@ fn start() -> Namespace {
 }
 
 #[test]
-fn kafka_brokers_are_migrated_drained_and_added_again() {
+pub(crate) fn kafka_brokers_are_migrated_drained_and_added_again() {
     let namespace = start();
     namespace.is_listed_as("kafka 5/5 5/5 any");
     unsafe_changes_are_refused(&namespace);

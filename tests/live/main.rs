@@ -8,6 +8,8 @@
 
 mod support;
 
+mod citus;
+mod current;
 mod databases;
 mod draining;
 mod etcd;
@@ -42,15 +44,18 @@ mod promote_request;
 mod rabbitmq;
 mod reattach;
 mod rebuild;
+mod recovery;
 mod redis;
 mod redis_cluster;
 mod redis_failover;
 mod redis_sentinel;
 mod resize;
 mod restart;
+mod rethinkdb;
 mod rollout;
 mod scale_down;
 mod sequences;
 mod storage;
 mod vault;
+mod yugabytedb;
 mod zookeeper;

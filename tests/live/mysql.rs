@@ -135,7 +135,7 @@ fn switchovers_migration_and_scale_down_of_mysql_lose_no_data() {
 }
 
 #[test]
-fn switchovers_and_scale_down_of_mariadb_lose_no_data() {
+pub(crate) fn switchovers_and_scale_down_of_mariadb_lose_no_data() {
     let namespace = MARIADB.start("all");
     mysql_semi_sync::commits_of_mariadb_wait_for_replicas_after_a_switchover_and_none_hangs(&namespace);
     status_is_correct(MARIADB, &namespace);

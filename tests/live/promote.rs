@@ -167,7 +167,7 @@ fn assert_manual_endpoints(namespace: &Namespace, primary: &str) {
 }
 
 #[test]
-fn a_switchover_there_and_back_loses_no_acknowledged_write() {
+pub(crate) fn a_switchover_there_and_back_loses_no_acknowledged_write() {
     let namespace = Namespace::new("promote-pg");
     start(&namespace);
     namespace.apply(&MANUAL_ENDPOINTS.replace("ADDRESS", &namespace.field("pod/db-0", "{.status.podIP}")));

@@ -81,7 +81,7 @@ fn a_node_is_migrated_with_its_queues(namespace: &Namespace) {
 }
 
 #[test]
-fn rabbitmq_nodes_are_migrated_drained_and_added_again() {
+pub(crate) fn rabbitmq_nodes_are_migrated_drained_and_added_again() {
     let namespace = start();
     a_node_is_migrated_with_its_queues(&namespace);
     a_node_is_removed_and_added_again(&namespace);

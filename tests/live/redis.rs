@@ -102,7 +102,7 @@ impl Drop for Client {
 const DOWN: [&str; 4] = ["scale-down", "redis", "--replicas", "2"];
 
 #[test]
-fn switchovers_migration_and_scale_down_of_redis_lose_no_data() {
+pub(crate) fn switchovers_migration_and_scale_down_of_redis_lose_no_data() {
     let namespace = Namespace::new("redis");
     namespace.start(&workload("redis"), "redis", 3);
     namespace.until("redis", "a master and two replicas", healthy("redis"));

@@ -30,6 +30,30 @@ fn an_init_container_that_could_reset_the_role_leads_to_an_exchange_unless_it_is
 }
 
 #[test]
+fn a_replica_that_is_ready_only_as_the_primary_is_a_candidate() {
+    for (probe, code) in [("info | grep role:master", 0), ("ping", 4)] {
+        let scene = postgres();
+        let mut container = scene.object("pods/db-1")["spec"]["containers"][0].clone();
+        container["readinessProbe"] = json!({"exec": {"command": ["sh", "-c", probe]}});
+        let state = json!({"name": "postgres", "ready": false, "state": {"running": {}}});
+        let status = json!({"conditions": [{"type": "Ready", "status": "False"}], "containerStatuses": [state]});
+        scene.patch("pods/db-1", json!({"spec": {"containers": [container]}, "status": status}));
+        dry_run(&scene, &[]).expect_exit(code);
+    }
+}
+
+#[test]
+fn only_a_failover_that_may_lose_data_asks_to_confirm_that() {
+    let scene = postgres();
+    scene.exec(|_, call| postgres_answer(call, &[0]));
+    let confirmations = |loss| {
+        let plan = scene.plan(&[&PROMOTE[..], &["--failover", "--accept-loss", loss]].concat());
+        plan.to_string().contains("unreplicated data on db-0 is lost")
+    };
+    assert_eq!([confirmations("any"), confirmations("0")], [true, false]);
+}
+
+#[test]
 fn unlogged_tables_are_emptied_only_with_an_override() {
     for (answer, reason) in [
         (prints("shop.public.carts\nend"), "db-0 has unlogged tables: shop.public.carts"),

@@ -142,6 +142,8 @@ pub(crate) struct Cluster {
     pub(crate) disks: Disks,
     /// The pods whose server has got a command to shut down.
     pub(crate) shutdowns: Vec<String>,
+    /// If it is set, helper pods run, and log this line.
+    pub(crate) helper_log: Option<&'static str>,
     objects: BTreeMap<String, Value>,
     changes: u64,
     /// The number of changes and the quota when the controllers acted last.
@@ -159,6 +161,7 @@ impl Cluster {
             pvc_races: usize::MAX,
             disks: Disks::default(),
             shutdowns: Vec::new(),
+            helper_log: None,
             objects: BTreeMap::new(),
             changes: 0,
             reconciled: None,

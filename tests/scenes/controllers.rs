@@ -18,6 +18,10 @@ const REVISION: &str = "controller-revision-hash";
 /// The start time of all pods and conditions.
 pub(crate) const START: &str = "2026-01-01T00:00:00Z";
 
+pub(crate) fn is_helper(pod: &Value) -> bool {
+    pod["metadata"]["annotations"]["kubectl-stateful.io/operation"].is_string()
+}
+
 impl Cluster {
     /// Brings all objects to their desired state.
     pub(crate) fn reconcile(&mut self) {
@@ -41,6 +45,11 @@ impl Cluster {
             self.bind_fenced_volumes();
             for pod in self.names("pods", |pod| pod["spec"]["nodeName"].is_null()) {
                 self.select_node(&pod);
+            }
+        }
+        if self.helper_log.is_some() {
+            for pod in self.names("pods", |pod| is_helper(pod) && pod["status"]["phase"] != "Running") {
+                self.change(&format!("pods/{pod}"), json!({"status": {"phase": "Running"}}));
             }
         }
         self.expand_volumes();

@@ -36,6 +36,7 @@ fn etcd(state: &str, listed: u32, replicas: u32) -> (Scene, Arc<Mutex<Vec<Value>
     let scene =
         on_three_nodes(&include_str!("../cluster/workloads/etcd.yaml").replace("--initial-cluster-state=new", &flag));
     scale(&scene, "etcd", replicas);
+    scene.cluster(|cluster| cluster.helper_log = Some("newRaft abc [peers: [], term: 0, commit: 0]"));
     let members = Arc::new(Mutex::new((0..listed).map(member).collect::<Vec<_>>()));
     let shared = Arc::clone(&members);
     scene.exec(move |cluster, call| {
@@ -113,13 +114,8 @@ fn learner_without_a_pod_is_removed_by_undo() {
 }
 
 #[test]
-fn etcd_member_that_could_not_join_is_refused() {
-    assert_refused(
-        &etcd("new", 2, 2).0,
-        &[&ETCD_UP[..], &["--allow", "split-brain"]].concat(),
-        "set --initial-cluster-state=existing",
-    );
-    assert_refused(&etcd("existing", 1, 1).0, &ETCD_UP, "has 3 members; with etcd-1 there are 2");
+fn etcd_member_joins_although_its_template_would_found_a_cluster() {
+    etcd("new", 2, 2).0.run(&ETCD_UP).expect_exit(0);
 }
 
 #[test]
@@ -263,7 +259,7 @@ fn backup_sidecar_does_not_clone_the_primary() {
 fn orphaned_pvc_is_deleted_only_after_its_name_is_typed() {
     let (scene, _) = etcd("existing", 2, 2);
     let running = scene.start_on_terminal(&ETCD_UP[..5]);
-    running.wait_for_text("run these 5 steps");
+    running.wait_for_text("run these 7 steps");
     running.send_keys("y\r");
     running.wait_for_text("type data-etcd-2 to confirm");
     running.send_keys("yes\r");

@@ -288,7 +288,12 @@ fn serve_object(cluster: &mut Cluster, request: &ApiRequest, target: &Target) ->
             let evicted = get_object(cluster, &path).and_then(|pod| check_eviction(cluster, pod));
             evicted.and_then(|()| cluster.delete(&path, &options["preconditions"], grace(options)))
         }
-        (&Method::GET, "log") => get_object(cluster, &path).map(previous_log),
+        (&Method::GET, "log") => get_object(cluster, &path).map(|pod| {
+            cluster
+                .helper_log
+                .filter(|_| super::controllers::is_helper(pod))
+                .map_or_else(|| previous_log(pod), Value::from)
+        }),
         (&Method::GET, "proxy/stats/summary") => {
             let unavailable =
                 |why| ApiError::new(503, "ServiceUnavailable", format!("error trying to reach service: {why}"));

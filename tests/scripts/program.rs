@@ -307,7 +307,8 @@ impl StatefulSet {
     /// the command.
     pub(crate) fn rejoin(&mut self, ordinal: usize, rejoin: &Rejoin) -> Result<String, String> {
         self.pods[ordinal].kill();
-        let input = run_with_retries(self.pod(&rejoin.input.pod), &argv(&rejoin.input.operation), "")?;
+        let input = rejoin.input.as_ref().expect("an input");
+        let input = run_with_retries(self.pod(&input.pod), &argv(&input.operation), "")?;
         let sleep = ["sleep", "infinity"].map(str::to_owned);
         let helper = self.fixture.pod(&self.node, ("helper", "10.0.0.9"), ordinal, &sleep);
         let write = format!("umask 077; cat >{HELPER_INPUT}");

@@ -85,6 +85,7 @@ enum Template {
 #[strum(serialize_all = "SCREAMING_SNAKE_CASE")]
 enum Named {
     Failover,
+    Recover,
     Elect,
     Repair,
     Migrate,
@@ -275,7 +276,11 @@ impl<'s, 'a> Surroundings<'s, 'a> {
         let pod = || self.ordinal.map(|ordinal| ordinal.name.clone());
         Some(match name {
             Named::Failover => set.plugin(self.needs_failover().then_some(Request::Failover(database))?),
-            Named::Elect => set.plugin(self.are_roles_known().then_some(Request::Promote { database, to: None })?),
+            Named::Recover => set.plugin(self.topology.has_lost_majority.then_some(Request::Failover(database))?),
+            Named::Elect => set.plugin(
+                (self.are_roles_known() && !self.topology.has_lost_majority)
+                    .then_some(Request::Promote { database, to: None })?,
+            ),
             Named::Repair => set.plugin(Request::Promote { database, to: Some(self.primary()?.clone()) }),
             Named::Migrate => set.plugin(Request::Migrate(pod()?)),
             Named::Rebuild => set.plugin(Request::Rebuild(pod()?)),
@@ -304,6 +309,7 @@ impl<'s, 'a> Surroundings<'s, 'a> {
     fn needs_failover(&self) -> bool {
         let members = &self.topology.members;
         engines::by_name(self.engine).is_some_and(|engine| engine.promoter.is_some())
+            && !self.topology.has_lost_majority
             && !self.are_roles_known()
             && members.iter().all(|member| member.obstacle.is_none())
             && members.iter().any(|member| member.role == Known::Value(Role::Replica))

@@ -118,7 +118,7 @@ fn inherit(cause: &mut Finding, consequence: &Finding) {
         Code::VolumeFull | Code::FormerPrimary => 0,
         // A pod is mended without losing data; a node may take hours.
         Code::NoPrimary if cause.code == Code::NodeNotReady => 0,
-        Code::NoPrimary => cause.options.len(),
+        Code::NoPrimary | Code::MemberNotServing => cause.options.len(),
         // A node or a volume does not fail because of the template.
         Code::RolloutStuck if POD.contains(&cause.code) => cause.options.len(),
         _ => return,
@@ -369,8 +369,9 @@ impl<'s, 'a> Causes<'s, 'a> {
     }
 
     fn has_lost_quorum(&self) -> bool {
-        let is_elected =
-            self.topology.is_peer_cluster() || self.topology.parts.iter().any(|part| part.needs == Needs::Quorum);
+        let is_elected = self.topology.has_lost_majority
+            || self.topology.is_peer_cluster()
+            || self.topology.parts.iter().any(|part| part.needs == Needs::Quorum);
         is_elected
             && 2 * self.database.ordinals().filter(|ordinal| is_stopped(ordinal)).count() >= self.database.replicas()
     }

@@ -136,10 +136,12 @@
   options:
     - fail over => FAILOVER; the plan shows what is known about the data loss
     - make the member with the newest data the primary => ELECT; this loses nothing
+    - start the cluster again from the member with the newest data => RECOVER; members that cannot be read are given up
     - if the previous primary is down, bring it back with its data
 - codes: [no-primary]
   options:
     - bring back a majority of the voting members, and check the network between them; do not delete their PVCs
+    - if they do not return, start the cluster again from the member with the newest data => RECOVER
 - codes: [timeline-diverged]
   engines: [patroni]
   options:
@@ -246,13 +248,13 @@
   variant: no-majority
   options:
     - check the network between the members, and start those that are down
-    - only if all others are certainly down or refuse queries, bootstrap from the member with the most transactions => stateful status {database} -n {ns} -o wide
+    - start the cluster again from the member with the newest data => RECOVER; members that cannot be read are given up
 - codes: [member-not-serving]
   engines: [mysql]
   texts: [offline, error]
   options:
     - if a group is running, correct the error in its log, then run `START GROUP_REPLICATION` => logs {pod} -c {logs} -n {ns} --tail 50
-    - if no member is online, run `dba.rebootClusterFromCompleteOutage()`, or bootstrap the one with the largest GTID set => stateful status {database} -n {ns} -o wide
+    - start the cluster again from the member with the newest data => RECOVER; members that cannot be read are given up
 - codes: [member-not-serving]
   engines: [mongodb]
   texts: [recovering]
@@ -317,6 +319,15 @@
 - codes: [unfinished-run, run-leftover, member-fenced]
   options:
     - look at the steps of the run => stateful history {set} -n {ns}
+- codes: [credentials-missing]
+  engines: [redis]
+  why: changes are refused until the container has the password in REDIS_PASSWORD or VALKEY_PASSWORD
+- codes: [credentials-missing]
+  engines: [mysql, mariadb]
+  why: changes are refused until the container has the password of root in MYSQL_ROOT_PASSWORD
+- codes: [credentials-missing]
+  engines: [postgres]
+  why: changes are refused until the container has the password in POSTGRES_PASSWORD
 - codes: [credentials-missing]
   options:
     - give the container the password in one of the variables that the page of its engine lists (docs/engines)

@@ -138,9 +138,13 @@ fn fenced_member(
     let promoter = crate::engines::recognise(context.workload, None).0.promoter.as_ref();
     let needs_rebuild = ordinal.claims.iter().filter_map(|pvc| pvc.claim).any(|claim| claim.is_exchanged)
         && promoter.is_some_and(|promoter| !promoter.rejoins_after_exchange);
+    // In a cluster that elects, only a recovery fences.
+    let was_given_up = topology.serving().next().is_some()
+        && (promoter.is_none() || topology.is_peer_cluster() || topology.has_failover_manager());
     match topology.primaries().next() {
         _ if states.iter().any(|state| state.blocks_changes()) => finding,
-        Some(_) if needs_rebuild => {
+        _ if topology.has_lost_majority => finding.next(context.plugin(Request::Failover(database))),
+        primary if was_given_up || primary.is_some() && needs_rebuild => {
             finding.option("keep its volume, and give it a new one", context.plugin(Request::Rebuild(pod.clone())))
         }
         Some(_) if down.is_some() || is_node_gone => finding

@@ -388,12 +388,13 @@
 # MySQL, MariaDB
 
 - engines: &mysql [mysql, mariadb]
-  texts: [may not be safe to bootstrap, failed to reach primary view]
+  texts: [may not be safe to bootstrap, is not safe to bootstrap, failed to reach primary view]
   cause: finds no Galera cluster to join
   critical: true
   why: after all members have stopped, only the one with the newest data may start the cluster
   options:
-    - only if no member accepts queries, compare uuid and seqno in grastate.dat of all members (`--wsrep-recover` if it is -1), and bootstrap from the highest; any other loses transactions
+    - start the cluster again from the member with the newest data => RECOVER; members that cannot be read are given up
+    - if other members accept queries, check the network to them
 - engines: *mysql
   texts: [cannot downgrade, downgrade is only permitted, invalid mysql server downgrade, upgrade after a crash is not supported, unsupported redo log format, invalid mysql server upgrade]
   cause: has data of another version of the database
@@ -491,8 +492,9 @@
   texts: [permanently removed from the cluster, has already been bootstrapped, "is out of range [lastindex", member count is unequal]
   cause: has data that does not match the member list of {its} cluster
   options:
-    - "if the others have a quorum, run `etcdctl member remove` and `member add`, and start it empty with initial-cluster-state=existing"
-    - without a quorum, restore a snapshot; do not delete the PVCs of the other members
+    - if the others have a quorum, replace it with a new member => REBUILD
+    - "or run `etcdctl member remove` and `member add`, and start it empty with initial-cluster-state=existing"
+    - without a quorum, start the cluster again from the member with the newest data => RECOVER
 - engines: [etcd]
   texts: [cluster id mismatch]
   cause: has the data of another cluster

@@ -130,6 +130,7 @@ pub(crate) fn mk_claim(name: &str, volume: &str) -> Claim {
     meta.labels = labels(&[("app", "db")]);
     Claim {
         is_exchanged: false,
+        position: None,
         resize_status: None,
         meta,
         phase: "Bound".to_owned(),

@@ -125,6 +125,7 @@ pub(super) const ENGINE: Engine = Engine {
     title: "Citus, PostgreSQL",
     // The coordinator and each worker have a primary of their own.
     spans_statefulsets: false,
+    is_verified: true,
     recognition: &Characteristics,
     probes,
     read,

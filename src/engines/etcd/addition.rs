@@ -1,78 +1,171 @@
-//! Adds a member as a learner, and promotes it when it has caught up. A learner has no vote, so a pod that fails to start costs no quorum.
+//! A member on new volumes: it is added as a learner, a helper pod makes its data directory that of this learner, and it is promoted when it
+//! has caught up. A learner has no vote, so a pod that fails to start costs no quorum.
 
 use serde::{Deserialize, Serialize};
 
-use super::client::{self, ADD_LEARNER, PROMOTE_LEARNER, REMOVE_LEARNER};
-use super::removal::{belongs_to, judge_members};
-use super::status::host;
+use super::client::{self, ADD_LEARNER, JOIN, PROMOTE_LEARNER, REMOVE_LEARNER, REMOVE_MEMBER};
+use super::recovery::data_directory;
+use super::removal::{RemovalCheck, belongs_to, judge_members};
+use super::status::{ListedMember, hex, host};
 use super::topology::{member_list, read_pods};
-use crate::engine::condition::Condition;
+use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Definition;
-use crate::engine::removal::{holds_if, observed_undo};
-use crate::engine::{Addition, AdditionRequest, OldVolume, ProbeAnswers};
-use crate::model::{Objection, Rule, Verdict, is_at};
-use crate::phrase::count;
-use crate::plan::{Step, Timeout, Undo, When};
+use crate::engine::removal::{holds_if, no_resync, observed_undo};
+use crate::engine::{
+    Addition, AdditionRequest, MemberServer, OldVolume, ProbeAnswers, Rebuild, RebuildRequest, Rejoin,
+};
+use crate::model::{Objection, PodName, Rule, Verdict, Workload, is_at};
+use crate::plan::{Check, Effect, Step, Timeout, Undo, When};
 
 /// After a membership change, etcd refuses another one for some seconds.
 const TIMEOUT: Timeout = Timeout::seconds(60);
 
-/// Returns the steps and objections of an addition.
+/// A member that is added, and the cluster as it is before.
+struct Newcomer<'a> {
+    name: &'a str,
+    workload: &'a Workload,
+    /// The member that runs the commands.
+    via: &'a MemberServer,
+    members: Vec<ListedMember>,
+    /// The peer URL of `via`, which that of the newcomer resembles.
+    example: String,
+}
+
+impl<'a> Newcomer<'a> {
+    fn of(
+        answers: &ProbeAnswers<'_>,
+        (workload, name): (&'a Workload, &'a PodName),
+        servers: &'a [MemberServer],
+    ) -> Result<Self, Objection> {
+        let members = member_list(&read_pods(answers.pods, answers.outputs)).unwrap_or_default().to_vec();
+        let is_up = |server: &&MemberServer| answers.topology.serving().any(|one| one.pod == server.name());
+        let example = servers.iter().filter(is_up).find_map(|server| {
+            let mut urls = members.iter().flat_map(|member| &member.peer_urls);
+            Some((server, urls.find(|url| is_at(&workload.meta.namespace, &server.pod.name, None, host(url)))?.clone()))
+        });
+        let (via, example) = example.ok_or_else(|| {
+            let measured =
+                format!("the peer URL of {name} is unknown: no member with a leader is listed by the name of its pod");
+            Rule::Settings.unknown(measured).limit("a member is added by its URL")
+        })?;
+        Ok(Self { name: name.as_str(), workload, via, members, example })
+    }
+
+    /// The scheme and the address of the peer URL of a pod.
+    fn url_of(&self, pod: &str) -> (&str, String) {
+        let (scheme, address) = self.example.split_once("://").unwrap_or_default();
+        (scheme, address.replacen(&self.via.pod.name, pod, 1))
+    }
+
+    fn listed(&self) -> Option<&ListedMember> {
+        let is_own = |url: &String| is_at(&self.workload.meta.namespace, self.name, None, host(url));
+        self.members.iter().find(|member| member.peer_urls.iter().any(is_own))
+    }
+
+    fn poll(&self, description: String, definition: &Definition, arguments: &[&str]) -> Effect {
+        let client = client::client(self.workload, &self.via.container);
+        self.via.poll(description, definition.with(&[&[client], arguments].concat()))
+    }
+
+    fn check(&self, condition: &AdditionCheck, state: &str) -> Check {
+        condition.of(self.name, format!("{} is {state}", self.name))
+    }
+
+    fn remove(&self, old: &ListedMember) -> Step {
+        let (name, id) = (self.name, &hex(old.id));
+        let removed =
+            WithId::new(id, RemovalCheck::IdRemoved).of(name, format!("member {id} is no longer in the member list"));
+        let effect = self.poll(format!("remove {name} from the cluster (member remove {id})"), &REMOVE_MEMBER, &[id]);
+        Step::observed(
+            effect,
+            removed,
+            Undo::Impossible { why: "its old volume never starts again".to_owned() },
+            TIMEOUT,
+        )
+    }
+
+    fn add(&self) -> Step {
+        let (name, (scheme, address)) = (self.name, self.url_of(self.name));
+        let remove = self.poll(format!("remove the learner {name} (member remove)"), &REMOVE_LEARNER, &[&address]);
+        let undo = observed_undo(remove, self.check(&AdditionCheck::Unlisted, "no longer in the member list"));
+        let add = self.poll(format!("add {name} as a learner (member add)"), &ADD_LEARNER, &[name, scheme, &address]);
+        Step::observed(add, self.check(&AdditionCheck::Listed, "in the member list"), undo, TIMEOUT)
+    }
+
+    /// The helper pod. etcd compares its initial cluster with the member list, which by then has the members that the plan adds first.
+    fn join(&self) -> Result<Rejoin, Objection> {
+        let container = self.workload.template.containers.iter().find(|one| one.name == self.via.container);
+        let container = container.ok_or_else(|| no_resync("the template has no container of etcd"))?;
+        let own = self.workload.ordinal_of(self.name).unwrap_or_default();
+        let earlier = (self.workload.ordinals().end..own).map(|ordinal| self.workload.pod_name(ordinal));
+        let others = self.members.iter().filter(|member| self.listed().is_none_or(|own| own.id != member.id));
+        let listed = others.flat_map(|member| {
+            member.peer_urls.iter().map(|url| (hex(member.id), url.split("://").last().unwrap_or_default().to_owned()))
+        });
+        let peers: Vec<String> = listed
+            .chain(earlier.map(|pod| (pod.to_string(), self.url_of(pod.as_str()).1)))
+            .flat_map(<[_; 2]>::from)
+            .collect();
+        let ((scheme, address), tls) = (self.url_of(self.name), container.peer_options.join(" "));
+        let arguments = [data_directory(container)?, self.name, scheme, &address, &tls];
+        let arguments: Vec<&str> = arguments.into_iter().chain(peers.iter().map(String::as_str)).collect();
+        Ok(Rejoin::alone("make the new volume that of this learner, in a helper pod".to_owned(), JOIN.with(&arguments)))
+    }
+
+    fn promote(&self) -> Step {
+        let description = format!("promote the learner {} when it has caught up (member promote)", self.name);
+        let effect = self.poll(description, &PROMOTE_LEARNER, &[&self.url_of(self.name).1]);
+        let undo = Undo::Impossible { why: "only a removal takes its vote away".to_owned() };
+        let step = Step::observed(effect, self.check(&AdditionCheck::Voter, "a voter"), undo, Rebuild::TIMEOUT);
+        // etcdctl can fail after the promotion. The executor looks for the result between attempts only if a step requires something.
+        Step {
+            when: When::UnlessApplied,
+            requires: vec![self.check(&AdditionCheck::Listed, "in the member list")],
+            ..step
+        }
+    }
+}
+
+/// Returns the steps and objections of an addition. [`rebuild`] adds the helper pod.
 pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
-    let name = request.name.as_str();
-    let probed_pods = read_pods(answers.pods, answers.outputs);
-    let members = member_list(&probed_pods).unwrap_or_default();
-    let is_of = |pod: &str, url: &str| is_at(&request.workload.meta.namespace, pod, None, host(url));
-    let listed = members.iter().find(|member| member.peer_urls.iter().any(|url| is_of(name, url)));
+    let member = match Newcomer::of(answers, (request.workload, &request.name), request.servers) {
+        Ok(member) => member,
+        Err(objection) => {
+            return Addition::new(OldVolume::Unknown(objection.measured.clone()))
+                .refuse(objection.under(Rule::SelfJoin));
+        }
+    };
+    let listed = member.listed();
     let has_started = listed.is_some_and(|member| !member.name.is_empty());
     let stale = OldVolume::Stale("a removed etcd member can rejoin only with an empty volume".to_owned());
     let mut addition = Addition::new(if has_started { OldVolume::CatchesUp } else { stale });
-    let example = request.servers.iter().find_map(|server| {
-        let url = members.iter().flat_map(|member| &member.peer_urls).find(|url| is_of(&server.pod.name, url))?;
-        Some((server, url.replacen(&server.pod.name, name, 1)))
-    });
-    let Some((server, (scheme, address))) =
-        example.as_ref().and_then(|(server, url)| Some((server, url.split_once("://")?)))
-    else {
-        let measured = format!("the peer URL of {name} is unknown: the member list has no URL with a pod name");
-        let objection = Rule::Settings.unknown(measured).limit("a member is added by its URL");
-        return Addition::new(OldVolume::Unknown(objection.measured.clone())).refuse(objection.under(Rule::SelfJoin));
-    };
     if has_started && !request.reuses_volume {
-        let measured = format!("{name} is still in the member list, but would start with an empty volume");
+        let measured = format!("{} is still in the member list, but would start with an empty volume", member.name);
         let objection = Rule::StillMember.permanent(measured).limit("a member must keep its log");
         return addition.refuse(objection.hint("keep its PVC, or remove it first (`etcdctl member remove ID`)"));
     }
-    let size = members.len() + usize::from(listed.is_none()) + request.added_before as usize;
-    if let Some(objection) = check_joins(request, size).filter(|_| !has_started) {
-        return addition.refuse(objection);
-    }
-    let poll = |description: String, definition: &Definition, arguments: &[&str]| {
-        let client = client::client(request.workload, &server.container);
-        server.poll(description, definition.with(&[&[client], arguments].concat()))
-    };
-    let check = |condition: AdditionCheck, state| condition.of(name, format!("{name} is {state}"));
-    let is_listed = check(AdditionCheck::Listed, "in the member list");
-    if listed.is_none() {
-        let removed = check(AdditionCheck::Unlisted, "no longer in the member list");
-        let remove = poll(format!("remove the learner {name} (member remove)"), &REMOVE_LEARNER, &[address]);
-        let undo = observed_undo(remove, removed);
-        let add = poll(format!("add {name} as a learner (member add)"), &ADD_LEARNER, &[name, scheme, address]);
-        addition.before.push(Step::observed(add, is_listed.clone(), undo, TIMEOUT));
-    }
-    if listed.is_none_or(|member| member.is_learner) {
-        let description = format!("promote the learner {name} when it has caught up (member promote)");
-        let undo = Undo::Impossible { why: "only a removal takes its vote away".to_owned() };
-        let step = Step::observed(
-            poll(description, &PROMOTE_LEARNER, &[address]),
-            check(AdditionCheck::Voter, "a voter"),
-            undo,
-            TIMEOUT,
-        );
-        // etcdctl can fail after the promotion. The executor looks for the result between attempts only if a step requires something.
-        addition.after.push(Step { when: When::UnlessApplied, requires: vec![is_listed], ..step });
-    }
+    addition.objections.extend(member.join().err().filter(|_| !has_started));
+    addition.before.extend(listed.is_none().then(|| member.add()));
+    addition.after.extend(listed.is_none_or(|member| member.is_learner).then(|| member.promote()));
     addition
+}
+
+/// Replaces a member that is down with a new one. A voter that started empty could elect a leader that lacks committed entries.
+pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
+    let plan = || {
+        let member = Newcomer::of(answers, (request.workload, request.name), request.servers)?;
+        let joining = Rebuild { clone: Some(member.join()?), ..Rebuild::default() };
+        if !request.workload.ordinals().any(|ordinal| request.workload.pod_name(ordinal) == *request.name) {
+            return Ok(joining);
+        }
+        if answers.topology.serving().any(|one| one.pod == *request.name) {
+            let objection = no_resync(format!("{} works, and would have to leave the cluster first", request.name));
+            return Err(objection.hint("`migrate` moves it with its data"));
+        }
+        let before = member.listed().map(|old| member.remove(old)).into_iter().chain([member.add()]).collect();
+        Ok(Rebuild { before, after: vec![member.promote()], ..joining })
+    };
+    plan().unwrap_or_else(Rebuild::refused)
 }
 
 /// The checks of an addition. The member has no ID yet, so it is found by the name of its pod.
@@ -93,46 +186,4 @@ impl Condition for AdditionCheck {
             (Self::Unlisted, Some(_)) => Verdict::not_yet(format!("the cluster still lists {pod}")),
         })
     }
-}
-
-/// Refuses unless the pod template makes an empty member join a cluster that then has `size` members.
-fn check_joins(request: &AdditionRequest<'_>, size: usize) -> Option<Objection> {
-    let refuse = |measured: String, rule| Rule::NewCluster.permanent(measured).limit(rule);
-    let rule = "an empty member must join the existing cluster, not bootstrap a new one";
-    if request.workload.template.containers.iter().any(|one| one.image.contains("bitnami")) {
-        return Some(
-            refuse("Bitnami's image adds its member itself, which is untested".to_owned(), rule).under(Rule::SelfJoin),
-        );
-    }
-    let states = setting(request.launch_settings, "--initial-cluster-state", "ETCD_INITIAL_CLUSTER_STATE");
-    if states != ["existing"] {
-        // etcd does not start if it has both the flag and the variable.
-        let has_flag = request.launch_settings.iter().any(|text| text.contains("--initial-cluster-state"));
-        let name = if has_flag { "--initial-cluster-state" } else { "ETCD_INITIAL_CLUSTER_STATE" };
-        let objection = refuse("the pod template does not set the initial cluster state to existing".to_owned(), rule)
-            .hint(format!("set {name}=existing in the pod template first, and list {} in the initial cluster; that restarts the members, which pauses writes if there are fewer than 3", request.name));
-        // A script or a configuration file may set it.
-        return Some(if states == ["new"] { objection } else { objection.under(Rule::SelfJoin) });
-    }
-    let [cluster] = setting(request.launch_settings, "--initial-cluster", "ETCD_INITIAL_CLUSTER")[..] else {
-        return None;
-    };
-    let mut names: Vec<&str> = cluster.split(',').filter_map(|entry| Some(entry.split_once('=')?.0)).collect();
-    names.dedup();
-    (!names.is_empty() && names.len() != size).then(|| {
-        let (listed, name) = (count(names.len(), "member"), &request.name);
-        let measured = format!("the initial cluster of the pod template has {listed}; with {name} there are {size}");
-        refuse(measured, "etcd starts a new member only if its initial cluster equals the member list")
-            .hint("add one member at a time, and list it with the current members in --initial-cluster")
-    })
-}
-
-/// Returns the values of a setting: `FLAG=VALUE`, `FLAG VALUE` or `VARIABLE=VALUE`, also in a script.
-fn setting<'a>(launch_settings: &'a [String], flag: &str, variable: &str) -> Vec<&'a str> {
-    let words: Vec<&str> = launch_settings.iter().flat_map(|text| text.split_whitespace()).collect();
-    let value = |(at, word): (usize, &&'a str)| match word.split_once('=') {
-        Some((key, value)) => [flag, variable].contains(&key).then_some(value),
-        None => words.get(at + 1).copied().filter(|_| *word == flag),
-    };
-    words.iter().enumerate().filter_map(value).map(|value| value.trim_matches(['"', '\''])).collect()
 }

@@ -1,11 +1,11 @@
 //! The etcdctl probes and the command line of etcdctl.
 
 use super::status::{ListedMember, hex};
-use crate::engine::operation::Parameter::{self, Host, OneOf, Word};
+use crate::engine::operation::Parameter::{self, Host, OneOf, Optional, Path, Text, Word};
 use crate::engine::operation::{Definition, operations};
 use crate::engine::script::{change_argv, probe_argv};
 use crate::engine::{IdLookup, answer};
-use crate::model::{Answer, ContainerName, Pod, Probe, ProbeOutput, Workload};
+use crate::model::{Answer, ContainerName, ContainerSpec, Pod, Probe, ProbeOutput, Workload};
 use crate::plan::Operation;
 
 /// Translates the container's variables and queries the server.
@@ -82,13 +82,72 @@ operations! {
     PROMOTE_LEARNER = "etcd.promote-learner" (CLIENT, Host) => |args| argv(args[0], &["member", "promote", args[1]], change_script);
     /// The address of the peer URL; see [`id_lookup`].
     REMOVE_LEARNER = "etcd.remove-learner" (CLIENT, Host) => |args| argv(args[0], &["member", "remove", args[1]], change_script);
+    /// The old and the new pod of the only member; [`id_lookup`] makes them its ID and its new URL.
+    UPDATE_PEER_URL = "etcd.update-peer-url" (CLIENT, Word, Text)
+        => |args| argv(args[0], &["member", "update", args[1], &format!("--peer-urls={}", args[2])], change_script);
+    /// The data directory, and the member.
+    READ_POSITION = "etcd.read-position" (Optional(&Path), Word) => |args| server(args[0], args[1], LOOPBACK, &[], &[]);
+    /// The data directory, and the member.
+    FORCE_NEW_CLUSTER = "etcd.force-new-cluster" (Optional(&Path), Word)
+        => |args| server(args[0], args[1], LOOPBACK, &[], &["ETCD_FORCE_NEW_CLUSTER=true".to_owned()]);
+    /// The data directory; the name, and the scheme and address of the peer URL; its options for TLS; the names and addresses of the others.
+    JOIN = "etcd.join" (Optional(&Path), Word, OneOf(&["http", "https"]), Host, Optional(&Text)) [Word, Host] => |args| {
+        let others: Vec<_> = args[5..].chunks(2).map(|other| format!("{}={}://{}", other[0], args[2], other[1])).collect();
+        let tls: Vec<_> = args[4].split(' ').filter_map(peer_variable).collect();
+        server(args[0], args[1], &format!("{}://{}", args[2], args[3]), &others, &tls)
+    };
+}
+
+/// Raft logs its state once the data directory is complete. A forced cluster serves once it has removed the other members.
+pub(super) const SERVERS: &[(Definition, &str)] =
+    &[(READ_POSITION, "newRaft "), (JOIN, "newRaft "), (FORCE_NEW_CLUSTER, "ready to serve client requests")];
+
+const LOOPBACK: &str = "http://127.0.0.1:2380";
+
+/// The command of a server that no client reaches, and that never founds a cluster in an empty directory. It has variables only: etcd
+/// refuses an option that the template also sets as a variable.
+fn server(directory: &str, name: &str, peer_url: &str, others: &[String], more: &[String]) -> Vec<String> {
+    let cluster = [&[format!("{name}={peer_url}")], others].concat().join(",");
+    let listener = if peer_url.starts_with("https") { "https://127.0.0.1:2380" } else { LOOPBACK };
+    let settings = [
+        ("NAME", name),
+        ("LISTEN_CLIENT_URLS", "http://127.0.0.1:2379"),
+        ("ADVERTISE_CLIENT_URLS", "http://127.0.0.1:2379"),
+        ("LISTEN_PEER_URLS", listener),
+        ("INITIAL_ADVERTISE_PEER_URLS", peer_url),
+        ("INITIAL_CLUSTER", &cluster),
+        ("INITIAL_CLUSTER_STATE", "existing"),
+        ("LOG_LEVEL", "info"),
+    ];
+    let settings = settings.into_iter().chain((!directory.is_empty()).then_some(("DATA_DIR", directory)));
+    let variables = settings.map(|(name, value)| format!("ETCD_{name}={value}"));
+    variables.chain(more.iter().cloned()).chain(["etcd".to_owned()]).collect()
+}
+
+/// The variable for an option such as `cert-file=/tls/peer.crt` or `auto-tls`; `None` if Kubernetes might expand its value.
+fn peer_variable(option: &str) -> Option<String> {
+    let (name, value) = option.split_once('=').unwrap_or((option, "true"));
+    (!name.is_empty() && !option.contains('$'))
+        .then(|| format!("ETCD_PEER_{}={value}", name.to_uppercase().replace('-', "_")))
 }
 
 /// The ID of a learner does not exist when the plan is made, so the plan has its address, and the image may have no shell to look it up.
 pub(super) fn id_lookup(operation: &Operation) -> Option<IdLookup> {
     let client = operation.arguments.first()?;
+    let query = LIST_MEMBERS.with(&[client]);
+    if operation.name == UPDATE_PEER_URL.name {
+        return Some(IdLookup { query, complete: with_new_url });
+    }
     let is_on_learner = [PROMOTE_LEARNER.name, REMOVE_LEARNER.name].contains(&operation.name.as_str());
-    is_on_learner.then(|| IdLookup { query: LIST_MEMBERS.with(&[client]), complete: with_member_id })
+    is_on_learner.then_some(IdLookup { query, complete: with_member_id })
+}
+
+fn with_new_url(operation: &Operation, output: &str) -> Result<Operation, String> {
+    let ([client, old, new], [member]) = (&operation.arguments[..], &ListedMember::all(output)?[..]) else {
+        return Err("the cluster does not have exactly one member".to_owned());
+    };
+    let url = member.peer_urls.first().ok_or("the member has no peer URL")?;
+    Ok(UPDATE_PEER_URL.with(&[client, &hex(member.id), &url.replacen(&format!("//{old}."), &format!("//{new}."), 1)]))
 }
 
 /// Replaces the address of a learner with its ID in the member list.
@@ -113,9 +172,11 @@ pub(super) fn change(definition: &Definition, workload: &Workload, container: &C
 
 /// Chooses a [`CLIENT`]: a script only if necessary, because the image may have no shell.
 pub(super) fn client(workload: &Workload, container: &ContainerName) -> &'static str {
-    let spec = workload.template.containers.iter().find(|one| one.name == *container);
-    let needs_script =
-        spec.is_some_and(|spec| spec.env_names.iter().any(|name| NEEDS_TRANSLATION.contains(&name.as_str())));
+    workload.template.containers.iter().find(|one| one.name == *container).map_or("etcdctl", of_container)
+}
+
+pub(super) fn of_container(container: &ContainerSpec) -> &'static str {
+    let needs_script = container.env_names.iter().any(|name| NEEDS_TRANSLATION.contains(&name.as_str()));
     if needs_script { "script" } else { "etcdctl" }
 }
 

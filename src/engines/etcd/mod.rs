@@ -8,6 +8,7 @@
 mod addition;
 mod client;
 mod findings;
+mod recovery;
 mod removal;
 mod status;
 mod topology;
@@ -41,20 +42,12 @@ pub(super) const ENGINE: Engine = Engine {
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::RemovalCheck>>, judge::<addition::AdditionCheck>],
     leader_transfer: LeaderTransfer::ToCandidate(removal::transfer),
-    resync: Resync::Never(
-        "an etcd member cannot restart with an empty volume: it must be removed and added as a new member",
-    ),
+    resync: Resync::Verified(addition::rebuild),
+    recovery: |_, _| Some(&recovery::Etcd),
     is_verified: true,
     role_probes: &[client::Query::Status.id()],
     quorum_ports: &[2380],
-    operations: Operations { id_lookup: client::id_lookup, ..client::OPERATIONS },
-    addition: AdditionMethod {
-        joining: Joining::Steps(addition::addition),
-        note: Some(
-            "scale-up needs initial-cluster-state=existing in the pod template: if that is missing, set it first, \
-             while a member can restart without a loss of quorum",
-        ),
-        ..AdditionMethod::VERIFIED
-    },
+    operations: Operations { id_lookup: client::id_lookup, servers: client::SERVERS, ..client::OPERATIONS },
+    addition: AdditionMethod { joining: Joining::Steps(addition::addition), ..AdditionMethod::VERIFIED },
     ..Engine::UNKNOWN
 };

@@ -2,6 +2,7 @@
 
 use super::Answer;
 use super::operations::{ADD, DESCRIBE, SEED};
+use super::recovery::{has_lost_vote, restore_vote};
 use super::removal::MemberState;
 use crate::engine::condition::{Condition, WithId};
 use crate::engine::{
@@ -28,18 +29,16 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
             "starts a new replica set if its template initiates one; a helper pod can prevent that after any `rs.reconfig(rs.conf())`",
         );
     }
-    let set = answer.hello.set_name.unwrap_or_default();
-    let seed = Rejoin {
-        description: "make the new volume that of an empty member of the replica set, in a helper pod".to_owned(),
-        operation: SEED.with(&[&set]),
-        input: primary.process(DESCRIBE.with(&[])),
-        port: None,
-        timeout: Timeout::seconds(600),
-        why: String::new(),
-        rejoined_when: Vec::new(),
-        after: Vec::new(),
-    };
-    Rebuild { clone: Some(seed), ..Rebuild::default() }
+    let description = "make the new volume that of an empty member of the replica set, in a helper pod".to_owned();
+    let seed = Rejoin::alone(description, SEED.with(&[answer.hello.set_name.as_deref().unwrap_or_default()]));
+    let is_own = |host: &str| host.split(['.', ':']).next() == Some(request.name.as_str());
+    let mut members = answer.configuration.iter().flat_map(|configuration| &configuration.members);
+    let restore = members.any(|member| is_own(&member.host) && has_lost_vote(member)).then(|| {
+        let undo = Undo::NotNeeded { why: "it had that vote".to_owned() };
+        Step::idempotent(restore_vote(primary, request.name.as_str()), undo, Rebuild::TIMEOUT)
+    });
+    let clone = Some(Rejoin { input: Some(primary.process(DESCRIBE.with(&[]))), ..seed });
+    Rebuild { clone, after: Vec::from_iter(restore), ..Rebuild::default() }
 }
 
 /// Adds the member under a host like that of the others, unless its template has done so.

@@ -4,6 +4,7 @@
 
 mod addition;
 mod operations;
+mod recovery;
 mod removal;
 #[cfg(test)]
 mod tests;
@@ -39,19 +40,18 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 /// Name of the engine and ID of the probe.
 const ID: &str = "mongodb";
 
-const PROBE: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("probe.sh"));
-
 /// The entry in `ENGINES`.
 pub(super) const ENGINE: Engine = Engine {
     name: ID,
     title: "MongoDB",
     is_verified: true,
     recognition: &FINGERPRINT,
-    probes: |_, _, container| single_probe(ID, container, PROBE),
+    probes: |_, _, container| single_probe(ID, container, &[operations::CLIENT, include_str!("probe.sh")].concat()),
     read,
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::MemberState>>],
     leader_transfer: LeaderTransfer::ToCandidate(transfer::transfer),
+    recovery: |_, _| Some(&recovery::ReplicaSet),
     resync: Resync::Verified(addition::rebuild),
     role_probes: &[ID],
     operations: Operations { pipes: operations::PIPES, ..operations::OPERATIONS },
@@ -146,6 +146,8 @@ impl Status {
 
 #[derive(Clone, Copy, PartialEq, Deserialize)]
 struct OpTime {
+    #[serde(rename = "t")]
+    term: Option<i64>,
     ts: Timestamp,
 }
 

@@ -1,6 +1,6 @@
 //! The commands that plans can run.
 
-use crate::engine::operation::Parameter::{Host, Json, OneOf, Word};
+use crate::engine::operation::Parameter::{Host, Json, OneOf, Path, Word};
 use crate::engine::operation::{Definition, operations};
 use crate::engine::script::change_argv;
 use crate::plan::HELPER_INPUT;
@@ -18,11 +18,21 @@ operations! {
     STEP_DOWN = "mongodb.step-down" (OneOf(&["hold", "release"]), Host) [Host] => |args| script(include_str!("step-down.sh"), args);
     DESCRIBE = "mongodb.describe" () => |args| script(include_str!("describe.sh"), args);
     /// The name of the replica set.
-    SEED = "mongodb.seed" (Word) => |args| script(include_str!("seed.sh"), &[HELPER_INPUT, args[0]]);
+    SEED = "mongodb.seed" (Word) => |args| in_helper_pod(include_str!("seed.sh"), &[HELPER_INPUT, args[0]]);
+    /// The mount paths.
+    READ_POSITION = "mongodb.read-position" () [Path] => |args| in_helper_pod(include_str!("read-position.sh"), args);
+    /// The pods of the other members that keep their votes.
+    FORCE = "mongodb.force" () [Word] => |args| script(include_str!("force.sh"), args);
+    /// The pod of the member.
+    RESTORE_VOTE = "mongodb.restore-vote" (Word) => |args| script(include_str!("restore-vote.sh"), args);
 }
 
 pub(super) const PIPES: &[(Definition, Definition)] = &[(DESCRIBE, SEED)];
 
 fn script(text: &str, args: &[&str]) -> Vec<String> {
     change_argv(&[CLIENT, text].concat(), args)
+}
+
+fn in_helper_pod(text: &str, args: &[&str]) -> Vec<String> {
+    script(&[include_str!("standalone.sh"), text].concat(), args)
 }

@@ -2,24 +2,13 @@
 # The member gets the real configuration with the first heartbeat, and then the data. $1 is a file with the output of `describe.sh`.
 wait_for_input "$1"
 read -r per_database for_indexes dir <"$1" || [ -n "$dir" ]
-options=
-if [ "$per_database" = true ]; then options=--directoryperdb; fi
-if [ "$for_indexes" = true ]; then options="$options --wiredTigerDirectoryForIndexes"; fi
 mkdir -p "$dir"
-password= MONGODB_PORT_NUMBER=27017
-# shellcheck disable=SC2086 # several words
-mongod --dbpath "$dir" $options --bind_ip 127.0.0.1 --nounixsocket --wiredTigerCacheSizeGB 0.25 >"$TMPDIR/mongod.log" &
-server=$!
-until evaluate 'isPrimary(logIn());' >/dev/null 2>&1; do
-  kill -0 "$server" || failed "mongod has not started: $(tail -n 3 "$TMPDIR/mongod.log")"
-  sleep 1
-done
+start_standalone "$dir" "$per_database" "$for_indexes"
 attempt evaluate '
 var local = logIn().getSiblingDB("local"), config = {_id: args[0], version: 1, protocolVersion: 1, members: [{_id: 0, host: "seed.invalid:27017"}]};
 // Of two configurations with the same version, that of the later term wins. Terms exist since 4.4.
 var version = run(local, {buildInfo: 1}).versionArray;
 if (version[0] * 10 + version[1] >= 44) config.term = NumberLong("0");
 if (!local.getCollection("system.replset").findOne()) run(local, {insert: "system.replset", documents: [config]});' "$2"
-kill "$server"
-wait "$server" || failed "mongod has not shut down cleanly"
+stop_standalone
 ok

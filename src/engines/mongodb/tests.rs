@@ -124,7 +124,7 @@ fn a_standalone_server_is_a_primary_but_a_router_is_not() {
 #[test]
 fn warnings_of_mongosh_are_not_part_of_the_output() {
     let client = [("mongosh", "echo 'Warning: Could not access file: ENOENT'; echo '# end'")];
-    let argv = crate::engine::script::probe_argv(super::PROBE, &[]);
+    let argv = crate::engine::script::probe_argv(&[super::operations::CLIENT, include_str!("probe.sh")].concat(), &[]);
     assert_eq!(crate::engines::tests::programs::probe_output(&argv, "", &[], &client), "# end");
 }
 

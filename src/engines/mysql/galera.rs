@@ -27,6 +27,7 @@ pub(super) fn topology(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Top
     });
     Topology {
         authority: Authority::Unknown,
+        has_lost_majority: false,
         version: version(probed_pods, None),
         members: members.collect(),
         sync: None,

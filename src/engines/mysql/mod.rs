@@ -16,6 +16,7 @@ mod probed_pod;
 mod promotion;
 mod rebuild;
 mod recognise;
+mod recovery;
 mod removal;
 mod result_tables;
 mod semi_sync;
@@ -63,6 +64,7 @@ pub(super) const MYSQL: Engine = Engine {
         manager: FailoverManager { is_active: promotion::is_group, ..FailoverManager::NONE },
         ..Promoter::new(promotion::promotion, 3306)
     }),
+    recovery: recovery::recovery,
     role_probes: &[server::ID],
     without_free_text: |id, text| (id == server::ID).then(|| result_tables::without_error_texts(text)),
     operations: Operations { pipes: operations::PIPES, cleanups: operations::CLEANUPS, ..operations::OPERATIONS },

@@ -1,6 +1,6 @@
 //! The commands that change MySQL or MariaDB, or whose output another command reads.
 
-use crate::engine::operation::Parameter::{self, Host, Number, OneOf, Text, Word};
+use crate::engine::operation::Parameter::{self, Host, Number, OneOf, Path, Text, Word};
 use crate::engine::operation::{Definition, operations};
 use crate::engine::script::change_argv;
 use crate::plan::HELPER_INPUT;
@@ -62,6 +62,14 @@ operations! {
     LIMIT_DATA_LOSS = "mysql.limit-data-loss" (Text, Text) => |args| limit_data_loss(include_str!("promotion/measure-data-loss.sh"), args);
     LIMIT_DATA_LOSS_MARIADB = "mariadb.limit-data-loss" (Text, Text)
         => |args| limit_data_loss(include_str!("promotion/measure-data-loss-mariadb.sh"), args);
+    BOOTSTRAP_GALERA = "mysql.bootstrap-galera" () => |args| script(include_str!("recovery/bootstrap-galera.sh"), args);
+    BOOTSTRAP_GROUP = "mysql.bootstrap-group" () => |_| in_group(include_str!("recovery/bootstrap-group.sh"));
+    JOIN_GROUP = "mysql.join-group" () => |_| in_group(include_str!("recovery/join-group.sh"));
+    READ_GALERA = "mysql.read-galera" () [Path] => |args| on_volume(include_str!("recovery/read-galera.sh"), args);
+    PREPARE_GALERA = "mysql.prepare-galera" (OneOf(&["found", "join"])) [Path] => |args| on_volume(include_str!("recovery/prepare-galera.sh"), args);
+    SEED_GALERA = "mysql.seed-galera" () => |_| on_volume(include_str!("recovery/seed-galera.sh"), &[HELPER_INPUT]);
+    READ_GROUP = "mysql.read-group" () [Path] => |args| on_volume(include_str!("recovery/read-group.sh"), args);
+    RENAME_RELAY_LOGS = "mysql.rename-relay-logs" (Word, Word) [Path] => |args| on_volume(include_str!("recovery/rename-relay-logs.sh"), args);
     START_READ_ONLY = "mysql.start-read-only" () => |_| change_argv(include_str!("promotion/start-read-only.sh"), &[HELPER_INPUT]);
     START_READ_ONLY_MARIADB = "mariadb.start-read-only" ()
         => |_| change_argv(&[CLIENT, include_str!("promotion/start-read-only-mariadb.sh")].concat(), &[HELPER_INPUT]);
@@ -72,6 +80,7 @@ pub(super) const PIPES: &[(Definition, Definition)] = &[
     (CREDENTIALS, DEMOTE),
     (CREDENTIALS, SAVE_CREDENTIALS),
     (DESCRIBE, CLONE),
+    (DESCRIBE, SEED_GALERA),
     (DESCRIBE, CLONE_WRITABLE),
     (END_POSITION, WAIT_FOR_POSITION),
     (SOURCE_OPTIONS, DEMOTE),
@@ -90,6 +99,15 @@ pub(super) const CLEANUPS: &[Definition] = &[SET_VARIABLES];
 
 fn script(text: &str, args: &[&str]) -> Vec<String> {
     change_argv(&[CLIENT, include_str!("statements.sh"), text].concat(), args)
+}
+
+fn in_group(text: &str) -> Vec<String> {
+    script(&[include_str!("recovery/group.sh"), text].concat(), &[])
+}
+
+/// The script of a helper pod that works on a data directory.
+fn on_volume(text: &str, args: &[&str]) -> Vec<String> {
+    change_argv(&[include_str!("recovery/data-directory.sh"), text].concat(), args)
 }
 
 fn with_start_position(text: &str) -> Vec<String> {

@@ -31,7 +31,9 @@ tab=$(printf '\t')
 server_info=$(printf '%s\n' "$server_info" | while IFS= read -r line; do
   case ${is_version-}$line in yes* | [0-9].[0-9]* | [0-9][0-9].[0-9]*) is_version=yes && printf '%s\n' "$line" ;; esac
 done)
-group='SELECT * FROM performance_schema.replication_group_members;' options=
+group="SELECT * FROM performance_schema.replication_group_members; SELECT 'received' AS kubectl_stateful;
+  SELECT RECEIVED_TRANSACTION_SET AS gtids FROM performance_schema.replication_connection_status WHERE CHANNEL_NAME = 'group_replication_applier';"
+options=
 session_settings='SET SESSION max_execution_time = 4000, lock_wait_timeout = 1;'
 case $server_info in
 *MariaDB*)

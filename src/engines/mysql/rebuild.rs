@@ -7,8 +7,11 @@ use super::server::Server;
 use crate::engine::{MemberServer, ProbeAnswers, Rebuild, RebuildRequest, Rejoin};
 use crate::model::Authority;
 
-/// Plans the rebuild of a member. In a group or a Galera cluster, its template must make it join.
+/// Plans the rebuild of a member. In a group, its template must make it join.
 pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
+    if let Some(seed) = seed_galera(answers, request) {
+        return Rebuild { clone: Some(seed), ..Rebuild::default() };
+    }
     if answers.topology.is_peer_cluster() || answers.topology.has_failover_manager() {
         return Rebuild::by_template("starts a new, writable database unless its template makes it join the others");
     }
@@ -17,6 +20,19 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
             "starts a new, writable database unless its template clones the primary; a helper pod cannot, because {why}"
         ))
     })
+}
+
+/// Galera fills a member by itself, once that knows that it has to join.
+fn seed_galera(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Option<Rejoin> {
+    let probed_pods = answers.parse(Server::read);
+    let serves = |member: &&MemberServer| {
+        probed_pods
+            .answer_of(&member.pod.name)
+            .is_ok_and(|server| server.is_galera() && super::galera::is_serving(server))
+    };
+    let description = "make the new volume that of an empty member of the cluster, in a helper pod".to_owned();
+    let input = Some(steps::helper_input(request.servers.iter().find(serves)?));
+    Some(Rejoin { input, ..Rejoin::alone(description, operations::SEED_GALERA.with(&[])) })
 }
 
 /// Plans the dump, or returns why none is possible.
@@ -62,7 +78,7 @@ fn clone(
     let clone = Rejoin {
         description: format!("load a dump of {} onto the new volume in a helper pod", primary.pod.name),
         operation: operation.with(&[host, port]),
-        input: steps::helper_input(primary),
+        input: Some(steps::helper_input(primary)),
         port: port.parse().ok(),
         timeout: Rebuild::TIMEOUT,
         why: String::new(),

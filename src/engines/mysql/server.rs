@@ -35,6 +35,8 @@ pub(super) struct Server {
     pub(super) registered: Vec<RegisteredReplica>,
     /// Its view of the replication group; empty without one.
     pub(super) group: Vec<GroupRow>,
+    /// The transactions that it has received from its group, whether or not it has applied them.
+    pub(super) received_from_group: Option<String>,
     /// Its binary log files with their sizes in bytes, in order.
     pub(super) logs: Vec<(String, u64)>,
     /// The filters of its binary log, such as `Binlog_Ignore_DB=bills`.
@@ -74,7 +76,10 @@ pub(super) struct GroupRow {
 impl Server {
     /// Parses the answer of one pod. An incomplete answer is an error.
     pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
-        Self::parse(answer::stdout_of(outputs, pod, ID)?)
+        let mut server = Self::parse(answer::stdout_of(outputs, pod, ID)?)?;
+        // A server refuses to replicate from itself. Start scripts configure that on a primary that has the files of a replica.
+        server.channels.retain(|channel| !pod.is_host(&channel.host));
+        Ok(server)
     }
 
     fn parse(text: &str) -> Result<Self, String> {
@@ -96,6 +101,10 @@ impl Server {
             channels,
             registered: tables.rows("replicas")?.iter().filter_map(registered).collect(),
             group: tables.rows("group")?.iter().filter_map(group).collect(),
+            received_from_group: tables
+                .rows("received")
+                .ok()
+                .and_then(|rows| Some(cell(rows.first()?, &["gtids"])?.to_owned())),
             logs: tables.rows("logs")?.iter().filter_map(log).collect(),
             sessions: tables
                 .rows("sessions")?

@@ -179,6 +179,13 @@ fn replicas_of_replicas_are_recognised() {
 }
 
 #[test]
+fn a_channel_to_the_server_itself_is_no_source() {
+    let replica = recorded(&format!("{MY}/healthy-db-1.txt")).replace("read_only\tON", "read_only\tOFF");
+    let role_as = |name| roles(&read(&MYSQL, &[pod(name)], &[probe_stdout(name, server::ID, &replica)]));
+    assert_eq!([role_as("db-1"), role_as("db-0")], [[Some(Role::Replica)], [Some(Role::Primary)]]);
+}
+
+#[test]
 fn a_configured_delay_is_found() {
     let topology = scene(MY, "delayed");
     assert_eq!(codes(&topology), [(Code::ReplayDelayed, "pod/db-2")]);

@@ -24,6 +24,7 @@ pub(super) fn topology(probed_pods: &ProbedPods<'_>) -> Topology {
     let upstream = upstream(probed_pods);
     Topology {
         authority: Authority::Unknown,
+        has_lost_majority: false,
         version: version(probed_pods, primary.as_ref().ok().map(|(_, server)| *server)),
         members: members.collect(),
         slots: Vec::new(),

@@ -101,7 +101,7 @@ fn clone(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Result<Reb
     let clone = Rejoin {
         description: format!("clone {} onto the new volume in a helper pod (pg_basebackup)", primary.pod.name),
         operation: CLONE.with(&[directory, &host, &port, &slot]),
-        input: example.process(CONNINFO.with(&[&host, &port, name.as_str()])),
+        input: Some(example.process(CONNINFO.with(&[&host, &port, name.as_str()]))),
         port: port.parse().ok(),
         timeout: Rebuild::TIMEOUT,
         why: String::new(),

@@ -73,6 +73,7 @@ pub(in crate::engines) fn topology(probed_pods: &ProbedPods<'_>) -> Topology {
     let upstream = upstream(probed_pods);
     let mut topology = Topology {
         authority: Authority::Unknown,
+        has_lost_majority: false,
         version: version(probed_pods, &primary),
         members: members.collect(),
         slots: probed_pods.responding().flat_map(|(probed, server)| slots(probed.pod, server, probed_pods)).collect(),

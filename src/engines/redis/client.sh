@@ -44,8 +44,7 @@ fi
 # Prints the last value of the directive $1 in the server's configuration. The server overwrites its command line with the path.
 configured() {
   found=
-  for file in /data/conf/redis.conf /data/conf/valkey.conf /etc/redis/redis.conf /etc/valkey/valkey.conf /usr/local/etc/redis/redis.conf \
-    /usr/local/etc/valkey/valkey.conf; do
+  for file in /*/redis.conf /*/valkey.conf /*/*/redis.conf /*/*/valkey.conf /usr/local/etc/*/redis.conf /usr/local/etc/*/valkey.conf; do
     if [ ! -r "$file" ]; then continue; fi
     while read -r name value || [ -n "$name" ]; do
       if [ "$name" = "$1" ]; then found=$value; fi

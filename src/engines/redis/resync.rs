@@ -47,7 +47,7 @@ fn attach(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Option<Re
     let clone = Rejoin {
         description: format!("configure the new volume for a replica of {}, in a helper pod", master.pod.name),
         operation: operations::SEED_CONFIG.with(&[file, host, port, name]),
-        input: master.process(operations::SHOW_CONFIG.with(&[])),
+        input: Some(master.process(operations::SHOW_CONFIG.with(&[]))),
         port: None,
         timeout: HELPER_POD_TIMEOUT,
         why: String::new(),

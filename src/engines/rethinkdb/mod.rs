@@ -5,6 +5,7 @@
 mod removal;
 #[cfg(test)]
 mod tests;
+mod transfer;
 
 use std::collections::BTreeMap;
 
@@ -47,9 +48,8 @@ pub(super) const ENGINE: Engine = Engine {
     read,
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::ServerState>>],
-    leader_transfer: LeaderTransfer::Manual(
-        "each shard has its own primary: to move it, change primary_replica with `table.config().update`",
-    ),
+    leader_transfer: LeaderTransfer::OfShards(transfer::lead_shards),
+    is_verified: true,
     resync: Resync::Never("a server with an empty volume joins as a new server without replicas"),
     role_probes: &[ID],
     operations: removal::OPERATIONS,

@@ -30,11 +30,11 @@ operations! {
         => |args| change_argv(SCRIPT, &[&update_query(args.as_chunks().0)]);
 }
 
-/// A table with replicas on the server that is removed.
-struct Move<'a> {
-    table: &'a Config,
-    /// Its shards after the removal.
-    after: Vec<ShardConfig>,
+/// A table whose configuration changes.
+pub(super) struct Move<'a> {
+    pub(super) table: &'a Config,
+    /// Its shards afterwards.
+    pub(super) after: Vec<ShardConfig>,
 }
 
 impl Move<'_> {
@@ -163,7 +163,7 @@ fn objections(tables: &Tables, moves: &[Move<'_>], hosted: &[String]) -> Vec<Obj
     found
 }
 
-fn set_replicas(moves: &[Move<'_>], shards: fn(&Move<'_>) -> Vec<ShardConfig>) -> Operation {
+pub(super) fn set_replicas(moves: &[Move<'_>], shards: fn(&Move<'_>) -> Vec<ShardConfig>) -> Operation {
     let mut arguments = Vec::new();
     for one in moves {
         for shard in shards(one) {
@@ -209,6 +209,10 @@ pub(super) enum ServerState {
         tables: String,
     },
     Joined,
+    /// It is the primary replica of this number of shards, and all tables are ready.
+    Leads {
+        shards: String,
+    },
 }
 
 impl Condition for WithId<ServerState> {
@@ -233,6 +237,11 @@ impl Condition for WithId<ServerState> {
                 copied().and(holds_if(table_count >= expected, || {
                     format!("{pod} has replicas of only {}", count(table_count, "table"))
                 }))
+            }
+            ServerState::Leads { shards } => {
+                let all = tables.status.iter().flat_map(super::Status::shards);
+                let led = all.filter(|shard| shard.primary_replicas == [server]).count();
+                copied().and(holds_if(led.to_string() == *shards, || format!("{pod} leads {}", count(led, "shard"))))
             }
             ServerState::Joined => {
                 let shards = || tables.status.iter().flat_map(super::Status::shards);

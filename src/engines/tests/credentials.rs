@@ -49,7 +49,7 @@ fn redis_uses_the_password_in_its_configuration_if_the_server_requires_one() {
     let login = |configuration: &str, ping: &str| {
         let client =
             format!(r#"case "$*" in *PING) echo {ping}; exit ;; esac; echo "${{REDISCLI_AUTH-none}}" >&2; exit 1"#);
-        probe("redis", "", "/data/conf", &[("redis-cli", &client), ("valkey.conf", configuration)])
+        probe("redis", "", "/usr/local/etc/*", &[("redis-cli", &client), ("valkey.conf", configuration)])
     };
     assert_eq!(login("requirepass old\nrequirepass \"a b\"\nmasterauth other", "NOAUTH"), "a b");
     assert_eq!(login("masterauth secret\nmasteruser default", "NOAUTH"), "secret");

@@ -34,7 +34,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
     images: &["yugabyte", "yugabytedb"],
     sidecars: &["cleanup", "ui", "controller", "exporter", "operator", "client", "init"],
     ports: &[[7000, 7100], [9000, 9100]],
-    variables: &["YBDEVOPS_CORECOUNT"],
+    variables: &[],
 };
 
 /// The entry in `ENGINES`.
@@ -122,7 +122,8 @@ fn tablets_of(pod: &Pod, universe: &Universe<'_>) -> Option<Part> {
 
 /// Objections against stopping a tablet server: every tablet needs a majority of its replicas, so all others must be available.
 fn server_objections(own: &ListedServer<'_>, universe: &Universe<'_>) -> Vec<Objection> {
-    let mut found = Vec::new();
+    let mut found =
+        Vec::from_iter(universe.is_needed.then(|| Rule::Quorum.transient("tablets would lose their quorum")));
     if let Err(why) = &universe.replication_factor {
         found.push(Rule::Quorum.unknown(format!("the replication factor is unknown ({why})")));
     }

@@ -10,6 +10,8 @@ setting() {
 }
 masters=$(setting tserver_master_addrs)
 masters=${masters:-$(setting master_addresses)}
+# Servers accept alternatives in braces, and yb-admin does not.
+masters=$(printf %s "$masters" | tr -d '{}')
 if [ -z "$masters" ]; then failed "no server process with the master addresses in its flags"; fi
 certs=
 if [ "$(setting use_node_to_node_encryption)" = true ]; then certs=$(setting certs_dir); fi
@@ -29,7 +31,12 @@ server=$(printf '%s\n' "$output" | while read -r uuid address _; do
   host=${address%:*}
   case "$own." in "$host".*) echo "$uuid" ;; *) if [ "$host" = "${ip:--}" ]; then echo "$uuid"; fi ;; esac
 done | head -n 1)
-if [ -n "$server" ]; then print_section tablets admin list_tablets_for_tablet_server "$server"; fi
+# It fails if the answer is no, and in versions that lack it.
+is_safe_to_stop() { admin are_nodes_safe_to_take_down "$server" 2>&1 || true; }
+if [ -n "$server" ]; then
+  print_section tablets admin list_tablets_for_tablet_server "$server"
+  print_section takedown is_safe_to_stop
+fi
 print_section universe admin get_universe_config
 # Under-replicated tablets are reported over HTTP only.
 if [ -n "$leader" ]; then print_section health curl -skf --max-time 1 "http://$leader:7000/api/v1/health-check"; fi

@@ -167,3 +167,14 @@ fn the_masters_are_found_in_the_arguments_or_in_the_flag_file() {
     assert_eq!(admin_arguments(r#"--flagfile "$TEST/server.conf""#), encrypted);
     assert_eq!(admin_arguments(r#"--flagfile="$TEST/server.conf""#), encrypted);
 }
+
+#[test]
+fn a_server_that_the_masters_still_need_is_not_safe_to_stop() {
+    let pods = servers(3);
+    let outputs = answers(&pods, HEALTHY);
+    let needed =
+        "# takedown\nError running are_nodes_safe_to_take_down: 4 tablet(s) would be under-replicated\n# build";
+    let blockers = |outputs: &[ProbeOutput]| blockers_of(&read(&ENGINE, &pods, outputs), "yb-tserver-0");
+    assert_eq!(blockers(&outputs), [] as [&str; 0]);
+    assert_eq!(blockers(&replace_in_outputs(&outputs, "# build", needed)), ["quorum: tablets would lose their quorum"]);
+}

@@ -20,6 +20,9 @@ pub(super) struct Universe<'a> {
     pub(super) tablets: Result<usize, String>,
     /// Number of under-replicated tablets.
     pub(super) under_replicated: Result<usize, String>,
+    /// Whether the masters say that tablets would lose their quorum without this server. Unlike the health check, they count replicas
+    /// that lag. Versions before 2024.2.8 cannot be asked.
+    pub(super) is_needed: bool,
     pub(super) version: Known<String>,
 }
 
@@ -136,7 +139,8 @@ impl<'a> Universe<'a> {
             replication_factor: replication_factor.map_err(Clone::clone),
             blacklist: blacklist.map_err(Clone::clone),
             servers: sections.text("servers").and_then(|text| rows(text, ListedServer::server)),
-            tablets: sections.text("tablets").map(tablets),
+            tablets: sections.text("tablets").and_then(tablets),
+            is_needed: sections.text("takedown").is_ok_and(|text| text.contains("would be under-replicated")),
             under_replicated: sections.json::<Health>("health").map(|health| health.under_replicated_tablets.len()),
             version: version.map_or_else(Known::Unknown, Known::Value),
             masters,
@@ -149,10 +153,14 @@ impl<'a> Universe<'a> {
     }
 }
 
-/// Counts the lines with a tablet ID; table names can contain spaces. A tablet that has moved away stays as a tombstone, which is shut down.
-fn tablets(text: &str) -> usize {
-    let is_id = |field: &str| field.len() == 32 && field.bytes().all(|letter| letter.is_ascii_hexdigit());
-    text.lines()
-        .filter(|line| line.split_whitespace().any(is_id) && !line.split_whitespace().any(|field| field == "SHUTDOWN"))
-        .count()
+/// Counts the lines with a tablet ID; table names can contain spaces. A tablet that has moved away stays as a tombstone: that is shut down, or,
+/// after a restart, never started. The tablets of a server that is just starting all look like that, so their number is unknown then.
+fn tablets(text: &str) -> Result<usize, String> {
+    let is_id = |field: &&str| field.len() == 32 && field.bytes().all(|letter| letter.is_ascii_hexdigit());
+    let states: Vec<&str> =
+        text.lines().filter_map(|line| line.split_whitespace().skip_while(|field| !is_id(field)).nth(2)).collect();
+    if !states.is_empty() && states.iter().all(|state| *state == "NOT_STARTED") {
+        return Err("none of its tablets has started".to_owned());
+    }
+    Ok(states.iter().filter(|state| !["SHUTDOWN", "NOT_STARTED"].contains(state)).count())
 }

@@ -13,7 +13,9 @@ use serde_json::{Value, json};
 use super::StageProgress;
 use super::migrate::{BOUND_BY_CONTROLLER, RETRY_ANNOTATION, replacement_claim};
 use crate::cluster::{Api, Cluster, ClusterError, Pv, Pvc, RequestMode};
-use crate::model::{FENCE_LABEL, FENCED_UID, HELPER_LABEL, Namespace, is_fence_reference, lent_claim_name};
+use crate::model::{
+    FENCE_LABEL, FENCED_UID, HELPER_LABEL, Namespace, POSITION_ANNOTATION, is_fence_reference, lent_claim_name,
+};
 use crate::plan::{BoundVolume, RunId};
 
 /// For people who look at the PVC. It is the value of an annotation with the key [`FENCE_LABEL`].
@@ -52,7 +54,11 @@ impl Fence<'_> {
                 continue;
             }
             if claim.phase() == "Bound" {
-                self.annotate(&claim, json!({FENCE_LABEL: EXPLANATION, RETRY_ANNOTATION: claim.version()})).await?;
+                self.annotate(
+                    &claim,
+                    json!({FENCE_LABEL: EXPLANATION, POSITION_ANNOTATION: null, RETRY_ANNOTATION: claim.version()}),
+                )
+                .await?;
                 return Ok(StageProgress::Waiting(format!(
                     "pvc/{} is still bound to pv/{}",
                     claim.name(),
@@ -80,9 +86,16 @@ impl Fence<'_> {
                 let patch = json!({"metadata": {"labels": {FENCE_LABEL: null}}, "spec": {"persistentVolumeReclaimPolicy": policy}});
                 self.persistent_volumes().patch_unchanged(&volume, patch).await?;
             }
-            self.annotate(&claim, json!({FENCE_LABEL: null, RETRY_ANNOTATION: null})).await?;
+            self.annotate(&claim, json!({FENCE_LABEL: null, POSITION_ANNOTATION: null, RETRY_ANNOTATION: null}))
+                .await?;
         }
         Ok(StageProgress::Done)
+    }
+
+    /// Records what a helper pod has read on the volumes.
+    pub(in crate::execute) async fn record_position(&self, report: &str) -> Result<(), ClusterError> {
+        let Some(first) = self.volumes.first() else { return Ok(()) };
+        self.annotate(&self.read(first).await?.0, json!({POSITION_ANNOTATION: report})).await
     }
 
     /// Binds each fenced PV to a temporary PVC.

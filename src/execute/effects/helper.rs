@@ -17,7 +17,7 @@ use crate::plan::{BoundVolume, HelperPod, HelperVolumes, RunId, WorkloadRef};
 const POD_FIELDS: &[&str] = &["dnsConfig", "dnsPolicy", "enableServiceLinks", "hostAliases", "serviceAccountName"];
 
 /// Fields of the container that the helper pod needs.
-const CONTAINER_FIELDS: &[&str] = &["env", "envFrom", "image", "imagePullPolicy", "name", "resources", "workingDir"];
+const CONTAINER_FIELDS: &[&str] = &["envFrom", "image", "imagePullPolicy", "name", "resources", "workingDir"];
 
 const MOUNT_FIELDS: &[&str] = &["mountPath", "name", "readOnly", "subPath", "subPathExpr"];
 
@@ -31,6 +31,8 @@ pub(in crate::execute) enum HelperState {
     Starting(String),
     Running,
     Succeeded,
+    /// With the end of its output. Only for a pod without an input: a check finds the failure of another one.
+    Failed(String),
 }
 
 /// Creates a helper pod, unless this run has done so already. One that failed, or that belongs to another step, is deleted first.
@@ -47,8 +49,12 @@ pub(in crate::execute) async fn create(
     if let Some(pod) = find(cluster, workload, &helper.name).await? {
         // The input may be a secret, and a forged journal may have started a pod with a script that prints it.
         let has_operation = pod.annotation(OPERATION_ANNOTATION) == Some(&helper.operation.to_string());
-        if let Some(state) = state(&pod).filter(|_| has_operation && pod.label(HELPER_LABEL) == Some(run.0.as_str())) {
+        let is_own = has_operation && pod.label(HELPER_LABEL) == Some(run.0.as_str());
+        if let Some(state) = state(&pod).filter(|_| is_own) {
             return Ok(state);
+        }
+        if is_own && helper.input.is_none() && !pod.is_terminating() {
+            return Ok(HelperState::Failed(last_message(&pod).unwrap_or_default().to_owned()));
         }
         cluster.namespaced::<Pod>(&workload.namespace).delete(pod.name(), pod.uid()).await?;
         return Ok(HelperState::Starting("the old helper pod is terminating".to_owned()));
@@ -80,9 +86,17 @@ pub(in crate::execute) async fn report(
     name: &str,
 ) -> Result<Option<String>, ClusterError> {
     let pod = find(cluster, workload, name).await?.filter(|pod| pod.phase() == "Succeeded" && !pod.is_terminating());
-    Ok(pod.and_then(|pod| {
-        Some(pod.json().pointer("/status/containerStatuses/0/state/terminated/message")?.as_str()?.to_owned())
-    }))
+    Ok(pod.and_then(|pod| last_message(&pod).map(str::to_owned)))
+}
+
+/// The reason in the last output of a helper pod that has failed.
+pub(in crate::execute) fn failure(output: &str) -> String {
+    let last = output.lines().last().unwrap_or("no output");
+    last.strip_prefix("failed ").unwrap_or(last).to_owned()
+}
+
+fn last_message(pod: &Stored<Pod>) -> Option<&str> {
+    pod.json().pointer("/status/containerStatuses/0/state/terminated/message")?.as_str()
 }
 
 /// Deletes a helper pod of any run, and then the temporary PVCs of its `fenced` volumes.
@@ -155,6 +169,23 @@ fn state(pod: &Stored<Pod>) -> Option<HelperState> {
     Some(HelperState::Starting(format!("the helper pod is starting ({reason})")))
 }
 
+/// Separates the assignments with which a command begins, as a shell does.
+fn split_assignments(argv: &[String]) -> (Vec<(&str, &str)>, &[String]) {
+    let variables: Vec<_> = argv.iter().map_while(|word| word.split_once('=')).collect();
+    let command = &argv[variables.len()..];
+    (variables, command)
+}
+
+/// The variables of the server with these changes. Its paths may depend on the name of its pod, so that is the name of the member.
+fn environment(server: &Value, helper: &HelperPod, changes: &[(&str, &str)]) -> Value {
+    let as_member = |variable: &Value| match variable.pointer("/valueFrom/fieldRef/fieldPath") {
+        Some(path) if path == "metadata.name" => json!({"name": variable["name"], "value": helper.member}),
+        _ => variable.clone(),
+    };
+    let kept = elements(&server["env"]).filter(|variable| changes.iter().all(|(name, _)| variable["name"] != *name));
+    kept.map(as_member).chain(changes.iter().map(|(name, value)| json!({"name": name, "value": value}))).collect()
+}
+
 /// Makes the manifest from the StatefulSet as the server returns it: same image, user, environment and data, but the command `argv`. The
 /// values of the environment are only copied.
 fn manifest(set: &Value, helper: &HelperPod, argv: &[String], run: &RunId) -> Result<Value, String> {
@@ -176,7 +207,9 @@ fn manifest(set: &Value, helper: &HelperPod, argv: &[String], run: &RunId) -> Re
     volumes.extend(others.filter_map(configuration_volume).collect::<Vec<_>>());
     let mounts = elements(&server["volumeMounts"]).filter(|mount| has(&volumes, mount));
     let mut container = Value::Object(pick(server, CONTAINER_FIELDS));
-    container["command"] = json!(argv);
+    let (variables, command) = split_assignments(argv);
+    container["command"] = json!(command);
+    container["env"] = environment(server, helper, &variables);
     // The member or its placeholder has the requested capacity.
     if helper.volumes == HelperVolumes::Replacements {
         container["resources"]["requests"] = json!({"cpu": "10m", "memory": "64Mi"});
@@ -250,7 +283,8 @@ mod tests {
             container: "postgres".into(),
             description: String::new(),
             operation: operation.clone(),
-            input: Process { pod: object_ref("db-1"), container: "postgres".into(), operation },
+            input: Some(Process { pod: object_ref("db-1"), container: "postgres".into(), operation }),
+            records_position: false,
             port: None,
         };
         let argv = ["sh", "-c", "true"].map(str::to_owned);

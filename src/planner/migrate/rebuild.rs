@@ -73,6 +73,11 @@ pub(in crate::planner) fn check_other_copies(situation: &Situation<'_>, name: &P
         };
         return refuse(ObjectionKind::Permanent, why);
     }
+    // Where one member can start the cluster alone, each has all data.
+    if situation.recovery().is_some() && topology.serving().any(|one| one.pod != *name) {
+        let split = topology.findings.iter().find(|one| one.code == Code::TwoPrimaries)?;
+        return refuse(ObjectionKind::Permanent, split.message());
+    }
     if let Some(other) = topology.members.iter().find(|one| one.pod != *name && one.role != Known::Value(Role::Peer)) {
         return refuse(ObjectionKind::Transient, format!("{} is not known to be in the cluster", other.pod));
     }
@@ -109,6 +114,10 @@ fn check_own_data(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Opti
     let (name, topology) = (&member.row.pod, &situation.topology);
     let is_replicating = topology.member(name).is_some_and(|one| one.receiving == Some(Known::Value(true)));
     let is_older = |one: &&MemberVolume<'_>| match one.volume.phase_since.filter(|_| one.volume.is_fenced()) {
+        // One peer with older volumes has filled the others.
+        Some(fenced) if topology.is_peer_cluster() => {
+            source_claims(situation, name).all(|source| source.meta.created > Some(fenced))
+        }
         Some(fenced) => source_claims(situation, name).any(|source| source.meta.created > Some(fenced)),
         None => !is_replicating && one.claim.predates(source_claims(situation, name)),
     };

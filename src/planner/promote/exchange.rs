@@ -45,7 +45,7 @@ pub(super) fn why_primary_stays(
 
 /// The volumes that two members exchange, and why.
 pub(in crate::planner) struct Exchange<'a> {
-    reason: String,
+    pub(in crate::planner) reason: String,
     primary: PodName,
     candidate: PodName,
     /// Each volume of the primary, with that of the candidate at the same place.
@@ -75,16 +75,26 @@ impl<'a> Exchange<'a> {
         }
         let reasons = request.overrides.remaining(why_primary_stays(situation, primary, Some(candidate)));
         let Some(reason) = reasons.into_iter().next() else { return Ok(None) };
-        let explain = |objection: Objection| {
-            let limit = format!("{primary} must get the volumes of {candidate}, because {}", reason.measured);
-            Objection { hint: objection.hint.clone().or(reason.hint.clone()), ..objection }.limit(limit)
-        };
+        let with_hint = |objection: Objection| Objection { hint: objection.hint.or(reason.hint), ..objection };
+        Self::new(situation, (primary, candidate), reason.measured).map(Some).map_err(with_hint)
+    }
+
+    /// Pairs the volumes.
+    ///
+    /// # Errors
+    /// If they cannot be exchanged.
+    pub(in crate::planner) fn new(
+        situation: &Situation<'a>,
+        (primary, candidate): (&PodName, &PodName),
+        reason: String,
+    ) -> Result<Self, Objection> {
+        let limit = format!("{primary} must get the volumes of {candidate}, because {reason}");
+        let explain = |objection: Objection| objection.limit(&limit);
         let pairs = pair_volumes(situation, primary, candidate).map_err(explain)?;
-        let (primary, candidate) = (primary.clone(), candidate.clone());
-        let mut exchange = Self { reason: reason.measured.clone(), primary, candidate, pairs, delay: None };
+        let mut exchange = Self { reason, primary: primary.clone(), candidate: candidate.clone(), pairs, delay: None };
         exchange.check_fit(situation).map_err(explain)?;
         exchange.delay = exchange.why_unschedulable(situation, &exchange.candidate, |pair| pair.0.volume);
-        Ok(Some(exchange))
+        Ok(exchange)
     }
 
     /// Whether the primary can start with the volumes of the candidate.
@@ -125,14 +135,17 @@ impl<'a> Exchange<'a> {
         member: &PodName,
         side: fn(&(MemberVolume<'a>, MemberVolume<'a>)) -> &'a Volume,
     ) -> Option<String> {
-        let reaches_volumes = |node: &&Node| self.pairs.iter().all(|pair| side(pair).is_accessible_from(node));
         let (set, leaving) = (situation.set_of(member.as_str()), [&self.primary, &self.candidate]);
+        let staying =
+            set.plain_claims.iter().filter_map(|(_, claim)| situation.snapshot.volume_of(set, claim.as_str()));
+        let volumes: Vec<&Volume> = self.pairs.iter().map(side).chain(staying.map(|(_, volume)| volume)).collect();
+        let reaches_volumes = |node: &&Node| volumes.iter().all(|volume| volume.is_accessible_from(node));
         let conflict = |node: &Node| {
             let conflicts = scheduling_conflicts(situation, set, node, &leaving);
             conflicts.first().map(|why| format!("node/{}: {why}", node.meta.name))
         };
         let conflicts: Option<Vec<_>> = situation.snapshot.nodes.iter().filter(reaches_volumes).map(conflict).collect();
-        Some(conflicts?.into_iter().next().unwrap_or_else(|| "no node has the volumes".to_owned()))
+        Some(conflicts?.into_iter().next().unwrap_or_else(|| "no node has all its volumes".to_owned()))
     }
 
     /// The notes that say what happens, and why this way.
@@ -162,7 +175,7 @@ impl<'a> Exchange<'a> {
     }
 
     /// The step that gives the primary the volumes of the candidate, or the candidate those of the primary.
-    fn rebind(&self, member: &PodName, fenced: bool) -> Step {
+    pub(in crate::planner) fn rebind(&self, member: &PodName, fenced: bool) -> Step {
         let claim = |(of_primary, of_candidate): &(MemberVolume<'_>, MemberVolume<'_>)| {
             let (own, other) =
                 if *member == self.primary { (of_primary, of_candidate) } else { (of_candidate, of_primary) };
@@ -228,10 +241,8 @@ fn pair_volumes<'a>(
             .map(|(claim, volume)| MemberVolume { claim, volume })
             .ok_or_else(|| Rule::Claim.permanent(format!("pvc/{name} has no volume")))
     };
-    if let Some(member) =
-        [primary, candidate].into_iter().find(|pod| situation.set_of(pod.as_str()).claim_templates.is_empty())
-    {
-        return Err(Rule::Claim.permanent(format!("{member} has no PVC")));
+    if let Some(objection) = [primary, candidate].into_iter().find_map(|pod| check_data_on_templates(situation, pod)) {
+        return Err(objection);
     }
     let differ = || {
         Rule::Claim.permanent(format!("{primary} and {candidate} keep their data at different places in their volumes"))
@@ -249,6 +260,23 @@ fn pair_volumes<'a>(
         Ok((find(own_set, own, primary)?, find(other_set, other, candidate)?))
     };
     own_set.claim_templates.iter().map(pair).collect()
+}
+
+/// Only the PVCs of templates are exchanged. The others are in a manifest, which may name their volumes.
+fn check_data_on_templates(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
+    let (set, name) = (situation.set_of(member.as_str()), situation.container_of(member));
+    let server = set.template.containers.iter().find(|one| one.name == name)?;
+    let is_mounted = |template: &ClaimTemplate| server.mounts.iter().any(|(volume, _)| *volume == template.name);
+    let has_template = set.claim_templates.iter().any(is_mounted);
+    let has_data = |path: &String| server.data_directory.as_ref().map_or(!has_template, |data| data.starts_with(path));
+    let mut plain = set.plain_claims.iter();
+    let measured =
+        match plain.find(|(own, _)| server.mounts.iter().any(|(volume, path)| volume == own && has_data(path))) {
+            Some((_, claim)) => format!("the data of {member} is on pvc/{claim}, which is from no volumeClaimTemplate"),
+            None if has_template => return None,
+            None => format!("{member} has no PVC"),
+        };
+    Some(Rule::Claim.permanent(measured))
 }
 
 /// Where the server mounts a volume, which part of it, and its data directory. `None` if that may depend on the name of its pod.
@@ -334,7 +362,7 @@ pub(super) fn after_failover(
 }
 
 /// The step that keeps a member from starting again with its volumes.
-pub(super) fn fence_step(situation: &Situation<'_>, member: &PodName) -> Step {
+pub(in crate::planner) fn fence_step(situation: &Situation<'_>, member: &PodName) -> Step {
     let volumes: Vec<BoundVolume> = situation.bound_volumes(member);
     failover::set_fence(member, &volumes, true)
 }
@@ -385,7 +413,7 @@ fn attach(
     promoted.phase([rebind].into_iter().chain(after).chain(demote).chain(verify_write))
 }
 
-pub(super) fn delete_pod(situation: &Situation<'_>, pod: &ObjectRef) -> Step {
+pub(in crate::planner) fn delete_pod(situation: &Situation<'_>, pod: &ObjectRef) -> Step {
     let grace_seconds = situation.set_of(&pod.name).grace_seconds().max(1);
     let undo = Undo::NotNeeded { why: "the StatefulSet recreates the pod".to_owned() };
     let effect = Effect::DeletePod { pod: pod.clone(), grace_seconds };

@@ -47,12 +47,7 @@ fn scheduled_pod(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<Ob
 /// The node of the failed primary, if its pod could not start there, nor anywhere else.
 fn cordoned_node<'f>(situation: &Situation<'_>, failed: &'f FailedPrimary) -> Option<&'f NodeName> {
     let is_cordoned = |name: &&NodeName| situation.node(name).is_some_and(|node| node.unschedulable);
-    failed.node.as_ref().filter(is_cordoned).filter(|_| pinned_node(situation, &failed.pod).is_some())
-}
-
-fn pinned_node(situation: &Situation<'_>, member: &PodName) -> Option<NodeName> {
-    let mut volumes = situation.snapshot.volumes_of(situation.set_of(member.as_str()), member);
-    volumes.find_map(|(_, volume)| situation.pinned_node(volume)).map(NodeName)
+    failed.node.as_ref().filter(is_cordoned).filter(|_| situation.pinned_node_of(&failed.pod).is_some())
 }
 
 /// The node that the user must confirm to be off.
@@ -108,7 +103,7 @@ fn can_move(situation: &Situation<'_>, failed: &FailedPrimary) -> bool {
     };
     failed.lost_node().is_some()
         && situation.topology.has_manual_roles()
-        && pinned_node(situation, &failed.pod).is_none()
+        && situation.pinned_node_of(&failed.pod).is_none()
         && situation.snapshot.nodes.iter().any(can_use)
 }
 
@@ -588,7 +583,7 @@ pub(in crate::planner) fn locate(situation: &Situation<'_>, name: &PodName) -> R
             .limit("a member without such a volume cannot be kept from starting as a second primary")
             .hint(format!("make sure that {name} cannot start, and manually promote the member with the most data (`status -o wide`)")));
     }
-    let node = situation.node_of(name).cloned().or_else(|| pinned_node(situation, name));
+    let node = situation.node_of(name).cloned().or_else(|| situation.pinned_node_of(name));
     let node_ready = node.as_ref().is_none_or(|node| situation.node(node).is_some_and(Node::is_ready));
     let server = situation.pod(name).filter(|_| node_ready).and_then(|_| member_server(situation, name).ok());
     let running =

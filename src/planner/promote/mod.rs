@@ -1,7 +1,7 @@
 //! Plans a promotion, and lists the members that can be promoted.
 
 pub(super) mod clients;
-mod exchange;
+pub(super) mod exchange;
 pub(super) mod failover;
 pub(super) mod old_primary;
 mod phases;
@@ -14,7 +14,7 @@ use jiff::Timestamp;
 
 pub use self::repair::repair;
 pub(super) use self::role_reset::{declare_hint, start_script};
-pub use self::transfer::{is_step_down, transfer};
+pub use self::transfer::{is_step_down, lead_shards, transfer};
 use super::{Refusal, Situation};
 use crate::analyze::facts::{PodState, Rollout, Row};
 use crate::engine::{
@@ -397,7 +397,7 @@ pub(super) fn member_server(situation: &Situation<'_>, name: &PodName) -> Result
 }
 
 /// The checks of the StatefulSet that do not depend on its roles.
-fn common_objections(situation: &Situation<'_>) -> Vec<Objection> {
+pub(super) fn common_objections(situation: &Situation<'_>) -> Vec<Objection> {
     let mut found = Vec::new();
     if situation.statefulsets().any(|set| set.meta.deleting.is_some()) {
         found.push(Rule::Deleting.permanent("the StatefulSet is being deleted"));
@@ -464,10 +464,10 @@ fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Obje
 }
 
 /// A member that cannot be queried is not known to be down.
-fn check_queried(situation: &Situation<'_>) -> Option<Objection> {
+pub(super) fn check_queried(situation: &Situation<'_>) -> Option<Objection> {
     let (pod, obstacle) = situation.topology.members.iter().find_map(|one| Some((&one.pod, one.obstacle.as_ref()?)))?;
     let measured = format!("{pod} cannot be queried: {obstacle}");
-    Some(Rule::NotQueried.permanent(measured))
+    Some(Rule::NotQueried.permanent(measured).hint(format!("see what it lacks: {}", situation.command("status", ""))))
 }
 
 /// Why the installation allows no other primary than this one, whatever the state of its members is.
@@ -666,7 +666,8 @@ fn candidate_objections(
     // A replica may be NotReady only because it has no primary to replicate from. Promoting it resolves that.
     let orphaned = request.failover.is_some()
         && (parts.promotion.redirect == Redirect::ByFailoverManager || parts.exchange.is_some());
-    found.extend(check_ready(row).filter(|_| !(orphaned && matches!(row.state, PodState::NotReady(_)))));
+    let becomes_ready = orphaned || situation.pod(&row.pod).is_some_and(Pod::awaits_promotion);
+    found.extend(check_ready(row).filter(|_| !(becomes_ready && matches!(row.state, PodState::NotReady(_)))));
     if request.failover.is_none() {
         found.extend(check_lag(situation, row));
     }

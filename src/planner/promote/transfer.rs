@@ -82,6 +82,29 @@ pub fn transfer(
     Ok(plan.with_step_timeout(request.step_timeout))
 }
 
+/// Plans to make a member the leader of all its shards; `None` if the engine has no such leaders, and a plan without steps if it is.
+///
+/// # Errors
+/// If any check refuses it.
+pub fn lead_shards(
+    situation: &Situation<'_>,
+    to: &PodName,
+    request: &Promote,
+    id: RunId,
+    now: Timestamp,
+) -> Result<Option<Plan>, Refusal> {
+    let (LeaderTransfer::OfShards(plan_step), None) = (situation.engine.leader_transfer, request.failover) else {
+        return Ok(None);
+    };
+    let refuse = |objections| refusal(situation, Some(to), request, objections);
+    let accepted = request.overrides.accept(common_objections(situation)).map_err(refuse)?;
+    let step = member_server(situation, to).and_then(|to| situation.with_answers(|answers| plan_step(answers, &to)));
+    let phase = Phase { outage: Some(Outage::Down), ..Phase::of(step.map_err(|one| refuse(vec![one]))?) };
+    let summary = "no data loss; writes to these shards fail for about a second".to_owned();
+    let plan = Plan { summary, ..situation.plan(id, now, Goal::LeadShards { pod: to.clone() }, accepted) };
+    Ok(Some(plan.with_phases([phase]).with_step_timeout(request.step_timeout)))
+}
+
 /// The only leader, or the reasons against any transfer.
 fn find_leader(situation: &Situation<'_>, request: &Promote) -> Result<PodName, Vec<Objection>> {
     let mut found = request.overrides.remaining(common_objections(situation));
@@ -90,7 +113,7 @@ fn find_leader(situation: &Situation<'_>, request: &Promote) -> Result<PodName, 
     found.extend(match (&leaders[..], &request.expected) {
         ([], _) => Some(check_queried(situation).unwrap_or_else(|| {
             let limit = format!("{} elects one by itself while a majority of its voters is up", situation.engine.title);
-            Rule::NoPrimary.transient("no member is known to be elected").limit(limit).hint(status)
+            Rule::NoPrimary.transient("no member is known to be elected").limit(limit).hint(&status)
         })),
         ([leader], _) if request.failover.is_some() => {
             Some(Rule::PrimaryResponds.permanent(format!("{leader} is elected, and responds")).hint("omit --failover"))

@@ -7,7 +7,8 @@
 IMAGES=$CACHE/images
 IMAGES_ALL=(busybox:1 pause:1 postgres:15 postgres:17 patroni:4 cassandra:5 opensearch:2 mysql:9 mariadb:10.11 redis:7 redis:valkey-8 etcd:3 zookeeper:3 nats:2 rabbitmq:4 kafka:3)
 # Used by benchmarks or by one test: built and loaded when needed.
-IMAGES_MORE=(repmgr:5 mysql-conda:5.7 mysql-conda:8.0 mysql-conda:8.4 mongodb:8.0 mongodb:4.2 vault:2 minio:2025)
+IMAGES_MORE=(repmgr:5 mysql-conda:5.7 mysql-conda:8.0 mysql-conda:8.4 mongodb:8.0 mongodb:4.2 vault:2 minio:2025
+  postgres:18 redis:8 mariadb:11.8 etcd:3.5 kafka:4 rabbitmq:4.3)
 
 # The files of other images that a recipe uses.
 image_shares() { # DIRECTORY
@@ -42,6 +43,15 @@ image_load() { # NAME:TAG
   file=$(image_file "$1")
   [ -f "$IMAGES/$file" ] || die "$1 is not built: run 'cluster image build $1'"
   for n in $(nodes_running); do store_load "$n" "$file"; done
+}
+
+image_import() { # FILE NAME
+  local n own
+  [ -f "$1" ] || die "there is no image archive $1"
+  for n in $(nodes_running); do
+    own=$(node_run "$n" ctr -n k8s.io images import - <"$1" | awk '$1 == "unpacking" {print $2; exit} $NF == "saved" {print $1; exit}')
+    node_run "$n" ctr -n k8s.io images tag --force "$own" "$2" >/dev/null || die "cannot import $1 on node-$n"
+  done
 }
 
 image_build() { # NAME:TAG

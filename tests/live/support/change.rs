@@ -114,6 +114,21 @@ impl Running {
         });
     }
 
+    /// Confirms every plan of a command that has several. Returns at its end.
+    pub(crate) fn confirm_each_plan(&mut self) {
+        let mut confirmed = 0;
+        eventually("the end of a change", || {
+            let output = self.output();
+            let plan = output.split("plan for ").nth(confirmed + 1).unwrap_or_default();
+            let word = plan.split_once(" to confirm this").and_then(|(before, _)| before.rsplit(' ').next());
+            if let Some(word) = word.or(plan.contains("[y/N]").then_some("y")) {
+                self.answer(word);
+                confirmed += 1;
+            }
+            self.child.try_wait().expect("a child").map(drop).ok_or(output)
+        });
+    }
+
     /// Types a line and Enter.
     pub(crate) fn answer(&mut self, line: &str) {
         let keyboard = self.child.stdin.as_mut().expect("a terminal");

@@ -33,6 +33,16 @@ pub(crate) fn load_image(image: &str) {
     script(&["image", "load", image]);
 }
 
+/// Loads the image archive whose path is in a variable, under the name `docker.io/NAME`. Without one, the test counts as skipped.
+pub(crate) fn load_supplied_image(variable: &str, name: &str) -> bool {
+    let Ok(archive) = std::env::var(variable) else {
+        println!("SKIPPED: set {variable} to the path of an image archive (docker save)");
+        return false;
+    };
+    script(&["image", "import", &archive, &format!("docker.io/{name}")]);
+    true
+}
+
 /// Labels an object, so that a later run can delete it if this one is killed.
 pub(super) fn mark(kind: &str, name: &str) {
     run("kubectl", &["label", kind, name, &format!("{RUN_LABEL}={}", std::process::id())]).ok();

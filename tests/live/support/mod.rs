@@ -26,7 +26,7 @@ pub(crate) use api::{field, volume_state};
 pub(crate) use background::{BackgroundLoops, find_split_brain};
 pub(crate) use cases::{Case, FAULTS, cases};
 pub(crate) use change::Running;
-pub(crate) use cluster::{ClusterObject, Node, enable_snapshots, load_image, network_volumes};
+pub(crate) use cluster::{ClusterObject, Node, enable_snapshots, load_image, load_supplied_image, network_volumes};
 pub(crate) use database::{Database, Engine, MARIADB, MYSQL, POSTGRES, REDIS, VALKEY};
 pub(crate) use faulty_client::FaultyClient;
 pub(crate) use proxy::{Fault, KubectlProxy, Proxy};
@@ -365,7 +365,19 @@ pub(crate) fn run_suggestion(finding: &Value) -> String {
 /// Reads a manifest, which the demo uses, too.
 pub(crate) fn workload(name: &str) -> String {
     let path = format!("{}/tests/cluster/workloads/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
-    std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"))
+    let manifest = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"));
+    OTHER_IMAGE
+        .get()
+        .map_or(manifest.clone(), |(usual, other)| manifest.replace(&format!("/{usual}\n"), &format!("/{other}\n")))
+}
+
+/// Each test has a process of its own.
+static OTHER_IMAGE: OnceLock<(&str, &str)> = OnceLock::new();
+
+/// Gives all workloads of this test another version of an image.
+pub(crate) fn use_image(usual: &'static str, other: &'static str) {
+    load_image(other);
+    OTHER_IMAGE.set((usual, other)).expect("one test in each process");
 }
 
 /// Returns a StatefulSet of busybox pods: they start quickly, and have one small volume each. `extra` is added to the spec.

@@ -95,6 +95,7 @@ impl ReplicationCheck<'_, '_> {
         match &self.replication.leadership {
             Leadership::None | Leadership::NoneKnown(_)
                 if self.topology.findings.iter().any(|one| one.code == Code::NoPrimary) => {}
+            Leadership::Unknown if self.topology.has_lost_majority => findings.extend(self.majority_on_failed_nodes()),
             Leadership::Unknown | Leadership::One(_) | Leadership::Peers | Leadership::External => {}
             Leadership::Several(primaries) => {
                 let on = |member: &Member| member.timeline.map(|timeline| format!(" (timeline {timeline})"));
@@ -133,6 +134,18 @@ impl ReplicationCheck<'_, '_> {
             Leadership::NoneKnown(_) if self.replication.is_primary_unqueried => {}
             Leadership::NoneKnown(unresponsive) => findings.push(self.no_known_primary(unresponsive)),
         }
+    }
+
+    /// Members that all fail for another reason usually have one cause, and find each other again when that is mended.
+    fn majority_on_failed_nodes(&self) -> Option<Finding> {
+        let is_down = |one: &&OrdinalContext<'_>| one.wanted && one.node.is_some_and(|node| !node.is_ready());
+        let (down, all) = (self.database.ordinals().filter(is_down).count(), self.database.replicas());
+        let is_reported = self.topology.findings.iter().any(|one| one.code == Code::NoPrimary);
+        (2 * down >= all && !is_reported).then(|| {
+            self.workload_finding(Severity::Critical, Code::NoPrimary, "has lost its majority")
+                .evidence(format!("{down} of {all} members are on nodes that are down"))
+                .why("nothing can be written")
+        })
     }
 
     /// Reports that no primary responded. If a replica still receives changes, a primary is probably running.
@@ -332,6 +345,15 @@ impl ReplicationCheck<'_, '_> {
                     format!("has member {name}, which has no pod"),
                 )
                 .why("the database still counts it as a member, for example for its quorum");
+            let finding = if self.topology.has_manual_roles() {
+                let database = self.database.first().workload.database_name();
+                finding.why("it replicates from a member, and no command of this plugin would change it").option(
+                    format!("if it runs in another StatefulSet, annotate both with {DATABASE_ANNOTATION}={database}"),
+                    None,
+                )
+            } else {
+                finding
+            };
             findings.push(Finding { member: Some(name.clone()), ..finding });
         }
         let known: BTreeSet<_> = self.topology.members.iter().map(|member| &member.pod).collect();

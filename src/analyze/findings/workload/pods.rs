@@ -102,6 +102,10 @@ fn check_not_ready<'a>(
         || "is not ready".to_owned(),
         |seconds| format!("has not been ready for {}", phrase::duration(seconds)),
     );
+    if ordinal.fails_readiness_probe() && pod.awaits_promotion() {
+        let finding = Finding::new(Severity::Note, Code::PodNotReady, &ordinal.name, is_not_ready);
+        return Some(finding.evidence("its readiness probe passes only on the primary"));
+    }
     let is_node_down = ordinal.node.is_none() && evidence::is_node_reported_down(context.index, pod);
     let why = if is_node_down {
         NODE_REPORTED_DOWN.to_owned()

@@ -59,9 +59,9 @@ impl Failover<'_> {
         self.candidate.is_group_member().then(|| {
             Promotion::none(
                 "Group Replication elects a new primary by itself as long as a majority of members is online",
-                "without a majority, an administrator must decide which members remain",
+                "a majority is online, or it is not known which members are",
                 Some(
-                    "`SET GLOBAL group_replication_force_members`, after you confirmed that the other members are down",
+                    "if the group has lost its majority, `kubectl stateful status` prints the command that recovers it",
                 ),
             )
         })
@@ -292,7 +292,7 @@ pub(super) fn rejoin(from: &str, to: &MemberServer, server: &Server, after: Vec<
     Rejoin {
         description: format!("configure {from} to start read-only, in a helper pod"),
         operation: steps::start_read_only(server),
-        input: steps::helper_input(to),
+        input: Some(steps::helper_input(to)),
         port: None,
         timeout: HELPER_POD_TIMEOUT,
         why: format!("{from} must not be writable while {} is the primary", to.pod.name),

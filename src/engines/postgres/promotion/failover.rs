@@ -247,7 +247,7 @@ pub(super) fn rejoin(from: &str, to: &MemberServer, server: &Server, address: &(
     Rejoin {
         description: format!("rewind {from} to {} in a helper pod (pg_rewind), or re-clone it", to.pod.name),
         operation: steps::rejoin(server.settings.data_directory.as_deref().unwrap_or_default(), address, slot),
-        input: to.process(steps::conninfo(address, from)),
+        input: Some(to.process(steps::conninfo(address, from))),
         port: address.1.parse().ok(),
         timeout: RECLONE_TIMEOUT,
         why: format!("data that exists only on {from} is discarded"),

@@ -55,10 +55,7 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
             );
             continue;
         };
-        if !upstream.read_only {
-            let measured = format!("{name} is writable (replica-read-only no)");
-            objections.push(Rule::TwoPrimaries.permanent(measured).limit("only the master may be writable"));
-        }
+        objections.extend((!upstream.read_only).then(|| writable_replica(member)));
         if !upstream.is_up || upstream.is_syncing {
             let state =
                 if upstream.is_syncing { "is syncing from its master" } else { "is not connected to its master" };
@@ -78,6 +75,14 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
         }
     }
     objections
+}
+
+/// What clients write to a replica is acknowledged, and lost with its next sync.
+pub(super) fn writable_replica(member: &MemberServer) -> Objection {
+    Rule::TwoPrimaries
+        .permanent(format!("{} is writable (replica-read-only no)", member.pod.name))
+        .limit("a replica would accept writes that reach no other member")
+        .hint("run `CONFIG SET replica-read-only yes` on every member, also on the master")
 }
 
 /// Returns the candidate as its master lists it. The password is sent to that address, and any replica can announce any address: so it

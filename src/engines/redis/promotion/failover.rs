@@ -78,12 +78,11 @@ impl Failover<'_> {
     /// Every replica must be disconnected from the failed master, have a complete copy, and be read-only.
     pub(super) fn check_replica(&self, member: &MemberServer, server: &Server) -> Vec<Objection> {
         let (name, from) = (&member.pod.name, &self.failed_primary.pod);
-        let writable = |measured| vec![Rule::TwoPrimaries.permanent(measured).limit("only the master may be writable")];
-        let Some(upstream) = &server.upstream else { return writable(format!("{name} is a master")) };
-        let mut objections = Vec::new();
-        if !upstream.read_only {
-            objections.extend(writable(format!("{name} is writable (replica-read-only no)")));
-        }
+        let Some(upstream) = &server.upstream else {
+            let measured = format!("{name} is a master");
+            return vec![Rule::TwoPrimaries.permanent(measured).limit("only the master may be writable")];
+        };
+        let mut objections = Vec::from_iter((!upstream.read_only).then(|| eligibility::writable_replica(member)));
         if upstream.is_syncing {
             objections.push(
                 Rule::Replicating
@@ -257,7 +256,7 @@ pub(super) fn rejoin<'s>(
     let rejoin = file.map(|file| Rejoin {
         description: format!("configure {from} to start as a replica of {}, in a helper pod", to.pod.name),
         operation: operations::CONFIGURE_REPLICA.with(&[file, host, port]),
-        input: to.process(operations::ROLE.with(&[])),
+        input: Some(to.process(operations::ROLE.with(&[]))),
         port: None,
         timeout: HELPER_POD_TIMEOUT,
         why: format!("{from} must not start as a second master while {} is the master", to.pod.name),

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::Migration;
 use super::copy::stop_movers_script;
 use super::pods::{Blueprint, Relabelling, Side, VOLUMES_DIR, WORK_DIR};
-use super::volumes::COPIED_ANNOTATION;
+use super::volumes::{COPIED_ANNOTATION, STATIC_ANNOTATION};
 use crate::cluster::{ClusterError, Pv, Stored};
 use crate::execute::effects::{StageProgress, statefulset};
 use crate::model::{Answer, PodName, Probe, Script};
@@ -93,16 +93,17 @@ impl Migration<'_> {
         };
         self.require_owned(&pod, &format!("pod/{name}"))?;
         let ended = pod.first_container_state().and_then(|state| state.terminated.as_ref());
+        let lacks_shell = ended.and_then(|end| end.reason.as_deref()) == Some("StartError");
         match pod.phase() {
             _ if pod.is_terminating() => Ok(Some(format!("{name} is terminating"))),
             "Running" => Ok(None),
+            // A placeholder has had the volumes provisioned and mounted by then.
+            "Failed" if lacks_shell && side == Side::Writer && self.relocation.empty => Ok(None),
             // A new pod would fail in the same way.
-            "Failed" if ended.and_then(|end| end.reason.as_deref()) == Some("StartError") => {
-                Err(ClusterError::Conflict(format!(
-                    "{name} does not start: its image has no shell; pass another one with --helper-image ({})",
-                    ended.and_then(|end| end.message.as_deref()).unwrap_or_default()
-                )))
-            }
+            "Failed" if lacks_shell => Err(ClusterError::Conflict(format!(
+                "{name} does not start: its image has no shell; pass another one with --helper-image ({})",
+                ended.and_then(|end| end.message.as_deref()).unwrap_or_default()
+            ))),
             "Failed" | "Succeeded" => {
                 self.pods().delete(&name, pod.uid()).await?;
                 Ok(Some(format!("{name} has ended and is being recreated")))
@@ -153,6 +154,14 @@ impl Migration<'_> {
     /// Refuses a new volume that is not empty, as a static PV may be: the first pass would delete its files.
     async fn require_empty(&self, relocated: &RelocatedClaim, volume: &Pv) -> Result<StageProgress, ClusterError> {
         let name = format!("pv/{}, the new volume of {},", volume.name(), relocated.claim.name);
+        // Without a shell, nothing can list it. It is empty if it was provisioned for this run.
+        if self.relocation.empty
+            && volume.annotation(STATIC_ANNOTATION).is_none()
+            && !self.is_running(Side::Writer).await?
+        {
+            self.patch_volume(volume, json!({"metadata": {"annotations": {COPIED_ANNOTATION: "true"}}})).await?;
+            return Ok(StageProgress::Done);
+        }
         match self.run_on_volume(relocated, &for_each_entry(r#"echo "/$f""#), COMMAND_TIMEOUT).await {
             Answer::Ended { exit_code: 0, stdout, .. } if stdout.is_empty() => {
                 self.patch_volume(volume, json!({"metadata": {"annotations": {COPIED_ANNOTATION: "true"}}})).await?;

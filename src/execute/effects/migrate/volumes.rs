@@ -43,6 +43,7 @@ const PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
 const BINDING_ANNOTATIONS: &[&str] = &[
     BIND_COMPLETED,
     crate::model::DATA_SINCE_ANNOTATION,
+    crate::model::POSITION_ANNOTATION,
     BOUND_BY_CONTROLLER,
     FENCE_LABEL,
     RETRY_ANNOTATION,

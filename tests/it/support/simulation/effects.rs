@@ -165,7 +165,8 @@ impl World {
             return retry("the helper pod is starting");
         }
         if self.helper == in_phase("Running") {
-            self.run(plan, &helper.input.pod, &helper.input.operation)?;
+            let input = helper.input.as_ref().expect("PostgreSQL has no other helper pods");
+            self.run(plan, &input.pod, &input.operation)?;
             if self.server(member).is_some() {
                 self.writer.violation = Some("the data of a running server was overwritten");
             }

@@ -1,0 +1,15 @@
+# Gives the member in the pod $1 the vote and the priority that `force.sh` has taken. Majority writes would wait for one that still syncs.
+change '
+var host = run(logIn(), {isMaster: 1}).primary;
+if (!host) throw new Error("the replica set has no primary");
+var primary = logIn(host), config = run(primary, {replSetGetConfig: 1}).config;
+var member = config.members.find(member => member.host.split(/[.:]/)[0] === args[0] && member.tags["kubectl-stateful"]);
+if (member) {
+  var state = run(primary, {replSetGetStatus: 1}).members.find(one => one.name === member.host).stateStr;
+  if (state !== "SECONDARY") throw new Error(args[0] + " is in the state " + state);
+  var saved = member.tags["kubectl-stateful"].split(" ").map(Number);
+  delete member.tags["kubectl-stateful"];
+  Object.assign(member, {votes: saved[0], priority: saved[1]});
+  config.version++;
+  run(primary, {replSetReconfig: config, maxTimeMS: 30000});
+}' "$@"

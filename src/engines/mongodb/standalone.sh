@@ -1,0 +1,20 @@
+# Starts a server without a network on the data directory $1, for `evaluate`. $2 and $3 are "true" if it has a directory for each database,
+# and one for indexes.
+start_standalone() {
+  options=
+  if [ "$2" = true ]; then options=--directoryperdb; fi
+  if [ "$3" = true ]; then options="$options --wiredTigerDirectoryForIndexes"; fi
+  password= MONGODB_PORT_NUMBER=27017
+  # shellcheck disable=SC2086 # several words
+  mongod --dbpath "$1" $options --bind_ip 127.0.0.1 --nounixsocket --wiredTigerCacheSizeGB 0.25 --setParameter ttlMonitorEnabled=false \
+    --setParameter disableLogicalSessionCacheRefresh=true >"$TMPDIR/mongod.log" &
+  server=$!
+  until evaluate 'isPrimary(logIn());' >/dev/null 2>&1; do
+    kill -0 "$server" || failed "mongod has not started: $(tail -n 3 "$TMPDIR/mongod.log")"
+    sleep 1
+  done
+}
+stop_standalone() {
+  kill "$server"
+  wait "$server" || failed "mongod has not shut down cleanly"
+}

@@ -1,0 +1,8 @@
+# Runs in a helper pod. The default name of the relay logs begins with that of the host, which changes from $1 to $2.
+old=$1 new=$2
+shift 2
+find_data_directory "$@"
+for index in "$dir/$old"-relay-bin*.index; do
+  if [ -e "$index" ]; then replace "$new${index#"$dir/$old"}" <"$index" && rm "$index"; fi
+done
+ok

@@ -1,0 +1,192 @@
+//! `promote --failover` for a cluster that has lost its majority. It takes two runs, because the second one depends on what the first finds.
+//!
+//! ```text
+//! read      fence each member whose server does not respond; a helper pod records its position on its PVC
+//! recover   fence the members that are given up; start the newest one alone; let the other survivors join
+//! ```
+//!
+//! A recorded position is true as long as its fence stands, and ends with it. So the second run needs no journal of the first.
+
+mod positions;
+mod steps;
+
+use jiff::Timestamp;
+
+pub use self::positions::{Position, Source, positions};
+use super::objections::{node_off_confirmation, node_off_unconfirmed};
+use super::promote::{check_queried, common_objections};
+use super::{Promote, Refusal, Situation};
+use crate::engine::{AcceptedLoss, EMPTY, Recovery};
+use crate::model::{NodeName, Objection, PodName, Rule, is_at};
+use crate::phrase::{agree, list};
+use crate::plan::{Confirmation, Goal, ObjectRef, Plan, RunId};
+
+/// Whether a failover of this database is a recovery.
+pub fn needs_recovery(situation: &Situation<'_>) -> bool {
+    situation.topology.has_lost_majority
+}
+
+/// Plans the next run: that which reads positions, or else the recovery from `to` or from the newest member.
+///
+/// # Errors
+/// If any check refuses it. The objections against the recovery that can be known already refuse the first run too.
+pub fn recover(
+    situation: &Situation<'_>,
+    to: Option<&PodName>,
+    request: &Promote,
+    id: RunId,
+    now: Timestamp,
+) -> Result<Plan, Refusal> {
+    let refuse = |objections| Refusal { operation: format!("{}, recovery", situation.display()), objections };
+    let recovery = situation.recovery().filter(|_| needs_recovery(situation)).ok_or_else(|| {
+        let status = format!("see `{}`", situation.command("status", ""));
+        refuse(vec![Rule::Changed.permanent("the cluster has a majority again").hint(status)])
+    })?;
+    let positions = positions(situation);
+    let mut accepted = request.overrides.accept(objections(situation, &positions, request)).map_err(refuse)?;
+
+    let plan = if positions.iter().any(|one| one.source == Source::Unread) {
+        let phases = steps::read(situation, recovery, &positions).map_err(|one| refuse(vec![one]))?;
+        let summary = "loses nothing; a second plan then starts the cluster from the newest member".to_owned();
+        Plan { summary, ..situation.plan(id, now, Goal::ReadPositions, accepted) }.with_phases(phases)
+    } else {
+        let newest = choose(recovery, &positions, to).map_err(|one| refuse(vec![one]))?;
+        let given_up: Vec<_> = positions.iter().filter(|one| !newest.includes(recovery, one)).collect();
+        accepted.extend(request.overrides.accept(check_loss(&given_up, request)).map_err(refuse)?);
+        let plan = Plan {
+            summary: summary(newest, &given_up),
+            confirmations: confirmations(situation, &positions, &given_up),
+            ..situation.plan(id, now, Goal::Recover { from: newest.member.clone() }, accepted)
+        };
+        steps::recover(situation, recovery, &positions, newest, plan).map_err(|one| refuse(vec![one]))?
+    };
+    // Members without a pod get commands too, and are identified by their PVCs.
+    let claims: Vec<ObjectRef> =
+        positions.iter().flat_map(|one| situation.bound_volumes(&one.member)).map(|one| one.claim).collect();
+    Ok(Plan { claims, ..plan }.with_step_timeout(request.step_timeout))
+}
+
+/// The reasons against both runs.
+pub fn objections(situation: &Situation<'_>, positions: &[Position], request: &Promote) -> Vec<Objection> {
+    let mut found = common_objections(situation);
+    // A rollout cannot end before the cluster runs.
+    found.retain(|one| one.rule != Rule::Rollout);
+    found.extend(check_queried(situation).or_else(|| positions::check_read(situation)));
+    found.extend(check_outside_members(situation));
+    for Position { member, .. } in positions.iter().filter(|one| !situation.topology.has_role(&one.member)) {
+        found.extend(check_not_ready(situation, member));
+    }
+    let lost: Vec<&Position> = positions.iter().filter(|one| one.is_lost()).collect();
+    if lost.len() == positions.len() {
+        found.push(no_data("no volume can be read".to_owned()));
+    } else {
+        found.extend(check_loss(&lost, request));
+    }
+    let rule = "the node must be off: members that still run there may be the majority, and accept writes";
+    let silent = silent_nodes(situation, positions).filter(|_| request.is_unattended);
+    found.extend(silent.map(|(node, member)| node_off_unconfirmed(node.as_str(), member.as_str(), rule)));
+    found
+}
+
+/// A member that passes its readiness probe may serve clients, although it does not respond here.
+fn check_not_ready(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
+    let pod = situation.pod(member).filter(|pod| pod.is_ready())?;
+    let is_probed = pod.containers.iter().any(|container| container.readiness_probe);
+    (is_probed && situation.node(pod.node.as_ref()?)?.is_ready()).then(|| {
+        Rule::Unresponsive
+            .transient(format!("{member} is ready, but does not respond"))
+            .limit("it may be part of a working majority")
+            .hint("if its node has just failed, wait a minute; if it is slow, raise --probe-timeout")
+    })
+}
+
+/// Members elsewhere can be neither read nor fenced.
+fn check_outside_members(situation: &Situation<'_>) -> Option<Objection> {
+    let is_own = |name: &&String| {
+        let mut hosts = name.split([' ', ':']);
+        hosts.any(|host| {
+            situation.database.rows.iter().any(|row| is_at(situation.namespace(), row.pod.as_str(), None, host))
+        })
+    };
+    let outside: Vec<_> = situation.topology.members_without_pod.value()?.iter().filter(|name| !is_own(name)).collect();
+    (!outside.is_empty()).then(|| {
+        Rule::UpstreamUnknown
+            .permanent(format!("the cluster also lists {}", list(&outside)))
+            .limit("members without a pod cannot be fenced, and may be the majority")
+            .hint("make sure that they cannot start")
+    })
+}
+
+/// Without a terminal, only `--accept-loss any` gives data up. Its amount cannot be measured.
+fn check_loss(given_up: &[&Position], request: &Promote) -> Option<Objection> {
+    (!given_up.is_empty() && matches!(request.failover, Some(AcceptedLoss::Bytes(_)))).then(|| {
+        Rule::Loss
+            .unknown(given_up.iter().map(|one| one.describe()).collect::<Vec<_>>().join("; "))
+            .limit("a member that may have newer data must be given up explicitly")
+            .hint(format!("bring {} back, or pass --accept-loss any", names(given_up)))
+    })
+}
+
+/// The member from which the cluster starts. Of equal ones, that which needs the least change comes first.
+fn choose<'p>(
+    recovery: &dyn Recovery,
+    positions: &'p [Position],
+    to: Option<&PodName>,
+) -> Result<&'p Position, Objection> {
+    let mut with_data: Vec<&Position> =
+        positions.iter().filter(|one| one.value().is_some_and(|position| position != EMPTY)).collect();
+    with_data.sort_by_key(|one| !one.is_running());
+    if let Some(to) = to {
+        let requested = with_data.iter().find(|one| one.member == *to);
+        return requested.copied().ok_or_else(|| no_data(format!("{to} has no data that could be read")));
+    }
+    let newest = with_data.iter().find(|one| with_data.iter().all(|other| one.includes(recovery, other)));
+    newest.copied().ok_or_else(|| match &with_data[..] {
+        [] => no_data("no volume has data that could be read".to_owned()),
+        several => Rule::Clusters
+            .permanent(format!("none of {} has all data of the others", names(several)))
+            .limit("a person must decide which history to keep")
+            .hint("choose one with --to"),
+    })
+}
+
+fn no_data(measured: String) -> Objection {
+    Rule::NoReplica
+        .permanent(measured)
+        .limit("the cluster starts from the data of one member")
+        .hint("bring a node back, or restore a backup")
+}
+
+fn names(positions: &[&Position]) -> String {
+    list(&positions.iter().map(|one| &one.member).collect::<Vec<_>>())
+}
+
+fn summary(newest: &Position, given_up: &[&Position]) -> String {
+    let newest = &newest.member;
+    if given_up.is_empty() {
+        return format!("no data loss: {newest} has all data of the other members");
+    }
+    format!("DATA LOSS is possible: what only {} {} is lost", names(given_up), agree(given_up.len(), "has"))
+}
+
+fn confirmations(situation: &Situation<'_>, positions: &[Position], given_up: &[&Position]) -> Vec<Confirmation> {
+    let loss = given_up.first().map(|first| Confirmation {
+        statement: format!("the data of {} is given up", names(given_up)),
+        word: first.member.to_string(),
+    });
+    let mut all: Vec<_> = loss
+        .into_iter()
+        .chain(silent_nodes(situation, positions).map(|(node, _)| node_off_confirmation(node.as_str())))
+        .collect();
+    all.dedup();
+    all
+}
+
+/// The nodes that cannot stop a member, each with that member.
+fn silent_nodes<'s>(
+    situation: &'s Situation<'_>,
+    positions: &'s [Position],
+) -> impl Iterator<Item = (&'s NodeName, &'s PodName)> {
+    let nodes = positions.iter().filter_map(|one| Some((situation.node_of(&one.member)?, &one.member)));
+    nodes.filter(|(node, _)| situation.is_silent(node))
+}

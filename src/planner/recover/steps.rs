@@ -1,0 +1,268 @@
+//! The steps of the two runs of a recovery.
+
+use super::{Position, Source};
+use crate::engine::{DataPlace, EMPTY, MemberServer, Rebuild, Recovering, Recovery, Rejoin, Start, Survivor};
+use crate::model::{Objection, PodManagement, PodName, Rule, Uid, Verdict};
+use crate::plan::{
+    AbsentMember, AppliedWhen, Check, Effect, HelperVolumes, MemberIs, ObjectRef, OnFailure, Phase, Plan, PodIs,
+    Reversal, Step, Timeout, Undo,
+};
+use crate::planner::promote::clients::{no_writes_routed, plan_failover_routing};
+use crate::planner::promote::exchange::{Exchange, delete_pod, fence_step};
+use crate::planner::promote::failover::set_fence;
+use crate::planner::{Situation, helper};
+
+/// Timeout for a server to start and to form its cluster, after a crash too.
+const START_TIMEOUT: Timeout = Timeout::seconds(600);
+
+/// Fences and stops the members that were not read yet, and reads each. The fences stay for the second run.
+pub(super) fn read(
+    situation: &Situation<'_>,
+    recovery: &dyn Recovery,
+    positions: &[Position],
+) -> Result<[Phase; 1], Objection> {
+    let unread: Vec<&PodName> =
+        positions.iter().filter(|one| one.source == Source::Unread).map(|one| &one.member).collect();
+    let mut steps = stop(situation, &unread);
+    for member in &unread {
+        let reader = recovery.reader(member, &data_place(situation, member)?)?;
+        let [mut run, delete] = helper_steps(situation, member, &reader);
+        if let Effect::RunHelperPod(helper) = &mut run.effect {
+            helper.records_position = true;
+        }
+        run.undo = Undo::by(delete.effect.clone(), AppliedWhen::Idempotent, delete.ensures.clone());
+        steps.extend([run, delete]);
+    }
+    if let Some((first, member)) = steps.first_mut().zip(unread.first()) {
+        first.requires.push(Recovering::NobodyServes.check(member));
+    }
+    Ok([Phase::of(steps)])
+}
+
+/// Adds the steps of the recovery from `newest` to a plan.
+pub(super) fn recover(
+    situation: &Situation<'_>,
+    recovery: &dyn Recovery,
+    positions: &[Position],
+    newest: &Position,
+    mut plan: Plan,
+) -> Result<Plan, Objection> {
+    let place = data_place(situation, &newest.member)?;
+    // A start script may found a cluster on an empty volume, which only a rebuild prevents.
+    let is_kept = |one: &&Position| one.value() != Some(EMPTY) && newest.includes(recovery, one);
+    let kept = || positions.iter().filter(|one| one.member != newest.member).filter(is_kept);
+    let bootstrap_as = |name: &PodName| {
+        let survivor = |one: &Position| survivor(situation, one, [&newest.member, name]);
+        let (first, others) = (survivor(newest), kept().map(survivor).collect::<Vec<_>>());
+        let running: Vec<&Survivor> = others.iter().filter(|one| one.is_running).collect();
+        let start = recovery.bootstrap(&first, &running, &place)?;
+        Ok::<_, Objection>((first, start, others))
+    };
+    let (mut first, mut start, mut others) = bootstrap_as(&newest.member)?;
+    let mut exchange = None;
+    if needs_new_pod(&first, &start) && awaited(situation, &first.owner).any(|lower| !is_up(situation, &lower)) {
+        let set = situation.set_of(first.owner.as_str());
+        let lowest = set.pod_name(set.first_ordinal);
+        let reason = format!("with OrderedReady, {} gets no pod before the lower ordinals are ready", first.owner);
+        exchange = Some(Exchange::new(situation, (&lowest, &first.owner), reason)?);
+        (first, start, others) = bootstrap_as(&lowest)?;
+    }
+
+    let joining = plan_joins(situation, recovery, (&first, others), &place);
+    let starting = || std::iter::once((&first, &start)).chain(joining.iter().map(|(one, start)| (one, start)));
+    let keeps_running =
+        |name: &PodName| starting().any(|(one, start)| one.owner == *name && !needs_new_pod(one, start));
+    let members = || positions.iter().map(|one| &one.member);
+    let stopped: Vec<&PodName> = members().filter(|name| !keeps_running(name)).collect();
+    let absent: Vec<&PodName> =
+        members().filter(|name| starting().all(|(one, _)| one.server.name() != **name)).collect();
+
+    // A helper pod finds volumes by the PVCs of their owner, which an exchange replaces.
+    let exchanged = joining.iter().filter(|(one, _)| one.is_exchanged());
+    let mut begin: Vec<Step> = exchanged.flat_map(|(one, start)| prepare_steps(situation, one, start)).collect();
+    begin.extend(prepare_steps(situation, &first, &start));
+    begin.extend(start_steps(situation, &first, &start, exchange.as_ref(), true));
+    let name = first.server.name();
+    begin.push(wait(
+        format!("wait for {name} to accept writes"),
+        [Recovering::Serves.check(&name), Check::Member(name.clone(), MemberIs::Ready)],
+    ));
+    for old in members().filter(|one| **one != name && no_writes_routed(situation, one) != Verdict::Holds) {
+        begin.extend(plan_failover_routing(situation, old, &first.server).steps);
+    }
+    begin.extend(exchange.iter().filter(|_| absent.contains(&&first.owner)).map(|one| one.rebind(&first.owner, true)));
+
+    let mut join = Vec::new();
+    for (member, start) in &joining {
+        let name = member.server.name();
+        let can_start =
+            !needs_new_pod(member, start) || awaited(situation, &name).all(|lower| !absent.contains(&&lower));
+        if !member.is_exchanged() {
+            join.extend(prepare_steps(situation, member, start));
+        }
+        join.extend(start_steps(situation, member, start, exchange.as_ref(), can_start));
+        let rejoined = [MemberIs::Rejoined, MemberIs::Ready].map(|is| Check::Member(name.clone(), is));
+        let in_sync = Step { timeout: Rebuild::TIMEOUT, ..wait(format!("wait for {name} to be in sync"), rejoined) };
+        join.extend(can_start.then_some(in_sync));
+    }
+
+    plan.notes.extend(start.note.clone());
+    plan.interim_notes
+        .extend(exchange.iter().map(|one| format!("{name} gets the volumes of {}: {}", first.owner, one.reason)));
+    let left_out =
+        |pod: &&PodName| AbsentMember { pod: (*pod).clone(), node: None, is_cordoned: false, is_fenced: true };
+    plan.absent = absent.iter().filter(|pod| !situation.bound_volumes(pod).is_empty()).map(left_out).collect();
+    Ok(plan.with_phases([
+        Phase::of(stop(situation, &stopped).into_iter().chain([point_of_no_return(situation, &name, &stopped)])),
+        Phase::of(begin),
+        Phase { on_failure: OnFailure::Conclude, ..Phase::of(join) },
+    ]))
+}
+
+/// The survivors that can join with their data, in the order in which the controller starts them.
+fn plan_joins(
+    situation: &Situation<'_>,
+    recovery: &dyn Recovery,
+    (first, mut others): (&Survivor, Vec<Survivor>),
+    place: &DataPlace<'_>,
+) -> Vec<(Survivor, Start)> {
+    others.sort_by_key(|one| situation.database.rows.iter().position(|row| row.pod == one.server.name()));
+    let mut joining: Vec<(Survivor, Start)> = Vec::new();
+    for member in others {
+        let Some(start) = recovery.join(&member, first, place) else { continue };
+        let starts =
+            |name: PodName| first.server.name() == name || joining.iter().any(|(one, _)| one.server.name() == name);
+        // Nobody would send its commands to a member that starts only after a rebuild.
+        if start.commands.is_empty()
+            || !needs_new_pod(&member, &start)
+            || awaited(situation, &member.server.name()).all(starts)
+        {
+            joining.push((member, start));
+        }
+    }
+    joining
+}
+
+/// The data of a member, after the two members of `exchanged` have got each other's volumes.
+fn survivor(situation: &Situation<'_>, data: &Position, exchanged: [&PodName; 2]) -> Survivor {
+    let name = match exchanged {
+        [one, other] | [other, one] if *one == data.member => other,
+        _ => &data.member,
+    };
+    let is_running = data.is_running() && *name == data.member;
+    let uid = situation.pod(name).filter(|_| is_running).map_or_else(Uid::default, |pod| pod.meta.uid.clone());
+    let container = situation.container_of(name);
+    let server = MemberServer { pod: ObjectRef { name: name.to_string(), uid }, container, host: None };
+    Survivor { owner: data.member.clone(), server, is_running }
+}
+
+fn needs_new_pod(member: &Survivor, start: &Start) -> bool {
+    !member.is_running || start.prepare.is_some()
+}
+
+/// The members that must be ready before the controller creates the pod of this one.
+fn awaited<'s>(situation: &Situation<'s>, member: &PodName) -> impl Iterator<Item = PodName> + use<'s> {
+    let set = situation.set_of(member.as_str());
+    let own = set.ordinal_of(member.as_str()).filter(|_| set.pod_management == PodManagement::OrderedReady);
+    set.ordinals().filter(move |ordinal| Some(*ordinal) < own).map(|ordinal| set.pod_name(ordinal))
+}
+
+fn is_up(situation: &Situation<'_>, member: &PodName) -> bool {
+    situation.topology.has_role(member) && situation.pod(member).is_some_and(crate::model::Pod::is_ready)
+}
+
+/// Fences all these members first, so that none starts again while another one stops.
+fn stop(situation: &Situation<'_>, members: &[&PodName]) -> Vec<Step> {
+    let needs_fence = |member: &&&PodName| !situation.is_fenced(member) && !situation.bound_volumes(member).is_empty();
+    let fences = members.iter().filter(needs_fence).map(|member| fence_step(situation, member));
+    let deletions = members.iter().filter_map(|member| {
+        let mut step = delete_pod(situation, &scheduled_pod(situation, member)?);
+        // A server that does not respond has nothing to finish, and often ignores the signal.
+        if let (Effect::DeletePod { grace_seconds, .. }, false) =
+            (&mut step.effect, situation.topology.has_role(member))
+        {
+            *grace_seconds = 1;
+        }
+        Some(step)
+    });
+    fences.chain(deletions).collect()
+}
+
+fn scheduled_pod(situation: &Situation<'_>, member: &PodName) -> Option<ObjectRef> {
+    situation.pod(member).filter(|pod| pod.node.is_some()).map(|pod| ObjectRef::of(&pod.meta))
+}
+
+/// No engine can take back the start of a new cluster, nor tell whether a command for that has been applied in part.
+fn point_of_no_return(situation: &Situation<'_>, first: &PodName, stopped: &[&PodName]) -> Step {
+    let is_reachable = |member: &&&PodName| {
+        situation.node_of(member).and_then(|name| situation.node(name)).is_some_and(crate::model::Node::is_ready)
+    };
+    let fenced =
+        stopped.iter().map(|one| Check::Member((*one).clone(), MemberIs::Fenced(situation.bound_volumes(one))));
+    let gone = stopped.iter().filter(is_reachable).filter_map(|one| scheduled_pod(situation, one));
+    let requires = fenced.chain(gone.map(|pod| Check::Pod(pod, PodIs::Deleted)));
+    let effect = Effect::Wait { description: "keep the cluster as it is".to_owned() };
+    let by = Box::new(Reversal { effect, applied_when: AppliedWhen::Idempotent, ensures: Vec::new() });
+    Step {
+        requires: requires.chain([Recovering::NobodyServes.check(first)]).collect(),
+        undo: Undo::PointOfNoReturn { by, why: "the fenced members would be a second cluster".to_owned() },
+        ..wait("make sure that no other member can accept writes".to_owned(), [])
+    }
+}
+
+fn prepare_steps(situation: &Situation<'_>, member: &Survivor, start: &Start) -> Vec<Step> {
+    start.prepare.iter().flat_map(|work| helper_steps(situation, &member.owner, work)).collect()
+}
+
+/// Gives the prepared volumes of a survivor to its server, and sends its commands.
+fn start_steps(
+    situation: &Situation<'_>,
+    member: &Survivor,
+    start: &Start,
+    exchange: Option<&Exchange<'_>>,
+    can_start: bool,
+) -> Vec<Step> {
+    let name = member.server.name();
+    let mut steps = Vec::new();
+    let starts = Vec::from_iter(can_start.then(|| Recovering::HasRole.check(&name)));
+    if let Some(exchange) = exchange.filter(|_| member.is_exchanged()) {
+        // Its name is needed, and its node has stopped it or has been declared to be off.
+        let old_pod = scheduled_pod(situation, &name);
+        steps.extend(old_pod.iter().map(|pod| Step {
+            effect: Effect::DeletePod { pod: pod.clone(), grace_seconds: 0 },
+            ensures: vec![Check::Pod(pod.clone(), PodIs::Deleted)],
+            applied_when: AppliedWhen::Observed(Check::Pod(pod.clone(), PodIs::Deleted)),
+            when: crate::plan::When::UnlessApplied,
+            ..delete_pod(situation, pod)
+        }));
+        steps.push(Step { ensures: starts, ..exchange.rebind(&name, false) });
+    } else if needs_new_pod(member, start) {
+        let unfence = set_fence(&name, &situation.bound_volumes(&name), false);
+        steps.push(Step { ensures: starts, timeout: Rebuild::TIMEOUT, ..unfence });
+    }
+    let undo = Undo::NotNeeded { why: "the new cluster stays".to_owned() };
+    steps.extend(start.commands.iter().map(|effect| Step::idempotent(effect.clone(), undo.clone(), START_TIMEOUT)));
+    steps
+}
+
+fn helper_steps(situation: &Situation<'_>, member: &PodName, work: &Rejoin) -> [Step; 2] {
+    let volumes = (HelperVolumes::Fenced(situation.bound_volumes(member)), situation.pinned_node_of(member));
+    let [mut run, delete] = helper::steps((member, &situation.container_of(member)), volumes, work);
+    run.requires.extend(scheduled_pod(situation, member).map(|pod| Check::Pod(pod, PodIs::Deleted)));
+    [run, delete]
+}
+
+fn wait(description: String, until: impl IntoIterator<Item = Check>) -> Step {
+    let undo = Undo::NotNeeded { why: "it changes nothing".to_owned() };
+    Step { ensures: until.into_iter().collect(), ..Step::idempotent(Effect::Wait { description }, undo, START_TIMEOUT) }
+}
+
+fn data_place<'s>(situation: &Situation<'s>, member: &PodName) -> Result<DataPlace<'s>, Objection> {
+    let (set, name) = (situation.set_of(member.as_str()), situation.container_of(member));
+    let container = set.template.containers.iter().find(|one| one.name == name);
+    let container =
+        container.ok_or_else(|| Rule::Settings.permanent(format!("the template has no container {name}")))?;
+    let is_claimed = |volume: &String| set.claim_templates.iter().any(|template| template.name == *volume);
+    let mounts = container.mounts.iter().filter(|(volume, _)| is_claimed(volume)).map(|(_, path)| path.as_str());
+    Ok(DataPlace { container, mounts: mounts.collect() })
+}
