@@ -19,8 +19,8 @@ use crate::model::{NodeName, Objection, PodName, Snapshot, Workload, parse_ordin
 use crate::phrase::kubectl;
 use crate::plan::{Effect, Goal, Plan, Step, Timeout, WorkloadRef};
 use crate::planner::{
-    Candidate, Promote, Refusal, Situation, candidates, is_step_down, lead_shards, measure_data_loss, needs_recovery,
-    no_replica, positions, promote, promoted_set, recover, repair, transfer,
+    Candidate, Promote, Refusal, Situation, candidates, has_shard_leaders, is_step_down, lead_shards,
+    measure_data_loss, needs_recovery, no_replica, positions, promote, promoted_set, recover, repair, transfer,
 };
 use crate::{collect, view};
 
@@ -128,16 +128,14 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         };
         return change.plan_and_run(WorkloadRef::of(workload), build_plan).await;
     }
-    if let Some(to) = &requested
-        && let Some(plan) = command.lead_shards(&snapshot, to)?
+    if let Some(to) = requested.as_ref().filter(|_| !args.failover)
+        && has_shard_leaders(&command.situation(&snapshot)?)
     {
-        if plan.phases.is_empty() {
+        if command.lead_shards(&snapshot, to)?.phases.is_empty() {
             context.ui.status(&format!("{to} is already the primary of its shards: nothing to do"));
             return Ok(());
         }
-        let build_plan = async || {
-            Ok(command.lead_shards(&input.read(context, &cluster, &criteria).await?, to)?.unwrap_or(plan.clone()))
-        };
+        let build_plan = async || command.lead_shards(&input.read(context, &cluster, &criteria).await?, to);
         return change.plan_and_run(WorkloadRef::of(workload), build_plan).await;
     }
     if let Some(to) = command.member_to_repair(&snapshot, &runs, requested.as_ref())? {
@@ -276,7 +274,7 @@ impl PromoteCommand<'_> {
         change.plan_and_run(workload, &build_plan).await.map_err(still_fenced)
     }
 
-    fn lead_shards(&self, snapshot: &Snapshot, to: &PodName) -> Result<Option<Plan>, Failure> {
+    fn lead_shards(&self, snapshot: &Snapshot, to: &PodName) -> Result<Plan, Failure> {
         let now = (self.change.context.now)();
         let plan = lead_shards(&self.situation(snapshot)?, to, self.request, run_id(now), now);
         plan.map_err(|refusal| self.change.refusal_failure(&refusal))

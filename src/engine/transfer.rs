@@ -44,7 +44,7 @@ impl LeaderTransfer {
     }
 }
 
-/// A leader that is to give up its role.
+/// A leader that is to step down.
 pub struct TransferRequest<'a> {
     pub workload: &'a Workload,
     pub leader: MemberServer,

@@ -38,8 +38,8 @@ pub use migrate::{
     Cleanup, Migrate, Strategy, choose_volume, cleanup, members_with_leftovers, migrate, migration_state,
 };
 pub use promote::{
-    Candidate, Promote, candidates, is_step_down, lead_shards, measure_data_loss, no_replica, promote, promoted_set,
-    repair, transfer,
+    Candidate, Promote, candidates, has_shard_leaders, is_step_down, lead_shards, measure_data_loss, no_replica,
+    promote, promoted_set, repair, transfer,
 };
 pub use recover::{Position, Source, needs_recovery, objections as recovery_objections, positions, recover};
 pub use resize::{

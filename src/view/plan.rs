@@ -89,7 +89,7 @@ pub fn ways_back(plan: &Plan, screen: &Screen) -> String {
         }
         .write(&mut out, screen);
         // Without a node to wait for, the way that keeps the old data is the only one shown.
-        let back = node.as_ref().filter(|_| *is_fenced).map(|node| {
+        let returns = node.as_ref().filter(|_| *is_fenced).map(|node| {
             if *is_cordoned { format!("once {node} is uncordoned") } else { format!("if {node} comes back") }
         });
         let gone = match (node, is_cordoned) {
@@ -99,9 +99,9 @@ pub fn ways_back(plan: &Plan, screen: &Screen) -> String {
         }
         .to_owned();
         let rejoin = Request::Promote { database: set.name.clone(), to: plan.goal.new_primary().cloned() };
-        let width = back.as_ref().unwrap_or(&gone).len();
+        let width = returns.as_ref().unwrap_or(&gone).len();
         for (condition, request) in
-            back.map(|back| (back, rejoin)).into_iter().chain([(gone, Request::Rebuild(pod.clone()))])
+            returns.map(|returns| (returns, rejoin)).into_iter().chain([(gone, Request::Rebuild(pod.clone()))])
         {
             let (prefix, command) =
                 (format!("  {condition:width$}  "), format!("`{}`", Command::plugin(&set.namespace, request)));

@@ -164,3 +164,19 @@ fn an_exchange_leaves_the_candidate_fenced_if_the_node_of_the_primary_is_cordone
     scene.patch("nodes/node-1", json!({"spec": {"unschedulable": true}}));
     assert_exchanges(&scene, &["--to", "1"], "db-1 does not start again in this run");
 }
+
+#[test]
+fn data_on_a_plain_pvc_is_not_exchanged() {
+    let scene = without_write_service(postgres());
+    let mut containers = scene.object("statefulsets/db")["spec"]["template"]["spec"]["containers"].clone();
+    containers[0]["volumeMounts"].as_array_mut().unwrap().push(json!({"name": "own", "mountPath": "/own"}));
+    containers[0]["env"] = json!([{"name": "PGDATA", "value": "/own/pgdata"}]);
+    let volumes = json!([{"name": "own", "persistentVolumeClaim": {"claimName": "own"}}]);
+    scene.patch(
+        "statefulsets/db",
+        json!({"spec": {"template": {"spec": {"containers": containers, "volumes": volumes}}}}),
+    );
+    let refused = scene.run(&["promote", "db", "--to", "1", "--yes"]).expect_exit(4);
+    assert!(refused.contains("is on pvc/own, which is from no volumeClaimTemplate"), "{refused:?}");
+    assert_eq!(scene.changes(), [""; 0]);
+}

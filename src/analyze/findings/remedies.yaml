@@ -136,7 +136,7 @@
   options:
     - fail over => FAILOVER; the plan shows what is known about the data loss
     - make the member with the newest data the primary => ELECT; this loses nothing
-    - start the cluster again from the member with the newest data => RECOVER; members that cannot be read are given up
+    - start the cluster again from the member with the newest data => RECOVER; data on members that cannot be read is discarded
     - if the previous primary is down, bring it back with its data
 - codes: [no-primary]
   options:
@@ -248,13 +248,13 @@
   variant: no-majority
   options:
     - check the network between the members, and start those that are down
-    - start the cluster again from the member with the newest data => RECOVER; members that cannot be read are given up
+    - start the cluster again from the member with the newest data => RECOVER; data on members that cannot be read is discarded
 - codes: [member-not-serving]
   engines: [mysql]
   texts: [offline, error]
   options:
     - if a group is running, correct the error in its log, then run `START GROUP_REPLICATION` => logs {pod} -c {logs} -n {ns} --tail 50
-    - start the cluster again from the member with the newest data => RECOVER; members that cannot be read are given up
+    - start the cluster again from the member with the newest data => RECOVER; data on members that cannot be read is discarded
 - codes: [member-not-serving]
   engines: [mongodb]
   texts: [recovering]

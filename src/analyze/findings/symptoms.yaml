@@ -393,7 +393,7 @@
   critical: true
   why: after all members have stopped, only the one with the newest data may start the cluster
   options:
-    - start the cluster again from the member with the newest data => RECOVER; members that cannot be read are given up
+    - start the cluster again from the member with the newest data => RECOVER; data on members that cannot be read is discarded
     - if other members accept queries, check the network to them
 - engines: *mysql
   texts: [cannot downgrade, downgrade is only permitted, invalid mysql server downgrade, upgrade after a crash is not supported, unsupported redo log format, invalid mysql server upgrade]

@@ -33,9 +33,10 @@ fn address(node: &[&str]) -> String {
     format!("'{}', {}", node[0], node[1])
 }
 
-/// Gives the node with the ID in the first argument another address.
+/// Gives the node with the ID in the first argument another address. Sessions that wait for a frozen primary never release their locks, so
+/// those that still block the change after two seconds are ended.
 fn update_node(args: &[&str]) -> String {
-    format!("SELECT pg_catalog.citus_update_node({}, {})", args[0], address(&args[1..]))
+    format!("SELECT pg_catalog.citus_update_node({}, {}, true, 2000)", args[0], address(&args[1..]))
 }
 
 /// Sets `shouldhaveshards` and starts the rebalancer, in one transaction.

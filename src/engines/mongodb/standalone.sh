@@ -8,9 +8,11 @@ start_standalone() {
   # shellcheck disable=SC2086 # several words
   mongod --dbpath "$1" $options --bind_ip 127.0.0.1 --nounixsocket --wiredTigerCacheSizeGB 0.25 --setParameter ttlMonitorEnabled=false \
     --setParameter disableLogicalSessionCacheRefresh=true >"$TMPDIR/mongod.log" &
-  server=$!
+  server=$! polls=3600
   until evaluate 'isPrimary(logIn());' >/dev/null 2>&1; do
     kill -0 "$server" || failed "mongod has not started: $(tail -n 3 "$TMPDIR/mongod.log")"
+    polls=$((polls - 1))
+    if [ "$polls" = 0 ]; then failed "mongod has not started within an hour"; fi
     sleep 1
   done
 }

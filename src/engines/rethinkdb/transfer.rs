@@ -41,10 +41,10 @@ pub(super) fn lead_shards(answers: &ProbeAnswers<'_>, to: &MemberServer) -> Resu
         WithId::new(server, ServerState::Leads { shards: shards.to_string() }).of(pod, description)
     };
     let (all, gained) = (shards().filter(|one| votes(one)).count(), shards().filter(|one| changes(one)).count());
-    let back =
+    let restore =
         to.command("restore the primary replicas (table_config)", set_replicas(&moves, |one| one.table.shards.clone()));
     let description = format!("make {pod} the primary replica of {} more (table_config)", count(gained, "shard"));
     let effect = to.command(description, set_replicas(&moves, |one| one.after.clone()));
-    let undo = Undo::by(back, AppliedWhen::Idempotent, vec![leads(all - gained)]);
+    let undo = Undo::by(restore, AppliedWhen::Idempotent, vec![leads(all - gained)]);
     Ok((gained > 0).then(|| Step { ensures: vec![leads(all)], ..Step::idempotent(effect, undo, TIMEOUT) }))
 }

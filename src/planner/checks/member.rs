@@ -159,7 +159,7 @@ fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     let is_joining = |code| {
         matches!(code, Code::MembersChanging | Code::PodWithoutMember | Code::SeparateCluster | Code::TwoPrimaries)
     };
-    // A member that is fenced and waits for its own rebuild says nothing about this one.
+    // A member without a node runs no server, so a finding about it says nothing about this one.
     let is_unscheduled = |name: &PodName| situation.pod(name).is_none_or(|pod| pod.node.is_none());
     let down = || topology.members.iter().filter(|other| other.pod != *pod && is_unscheduled(&other.pod));
     let mut findings = topology.findings.iter().filter(|one| !down().any(|other| one.subject.is_pod(&other.pod)));

@@ -14,7 +14,7 @@ use jiff::Timestamp;
 
 pub use self::repair::repair;
 pub(super) use self::role_reset::{declare_hint, start_script};
-pub use self::transfer::{is_step_down, lead_shards, transfer};
+pub use self::transfer::{has_shard_leaders, is_step_down, lead_shards, transfer};
 use super::{Refusal, Situation};
 use crate::analyze::facts::{PodState, Rollout, Row};
 use crate::engine::{

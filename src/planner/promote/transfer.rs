@@ -82,7 +82,12 @@ pub fn transfer(
     Ok(plan.with_step_timeout(request.step_timeout))
 }
 
-/// Plans to make a member the leader of all its shards; `None` if the engine has no such leaders, and a plan without steps if it is.
+/// Whether each shard elects a leader of its own, which `promote --to` can choose.
+pub fn has_shard_leaders(situation: &Situation<'_>) -> bool {
+    matches!(situation.engine.leader_transfer, LeaderTransfer::OfShards(_))
+}
+
+/// Plans to make a member the leader of all its shards; a plan without steps if it is.
 ///
 /// # Errors
 /// If any check refuses it.
@@ -92,17 +97,17 @@ pub fn lead_shards(
     request: &Promote,
     id: RunId,
     now: Timestamp,
-) -> Result<Option<Plan>, Refusal> {
-    let (LeaderTransfer::OfShards(plan_step), None) = (situation.engine.leader_transfer, request.failover) else {
-        return Ok(None);
-    };
+) -> Result<Plan, Refusal> {
     let refuse = |objections| refusal(situation, Some(to), request, objections);
+    let LeaderTransfer::OfShards(plan_step) = situation.engine.leader_transfer else {
+        return Err(refuse(vec![Rule::Unsupported.permanent("its shards have no leaders")]));
+    };
     let accepted = request.overrides.accept(common_objections(situation)).map_err(refuse)?;
     let step = member_server(situation, to).and_then(|to| situation.with_answers(|answers| plan_step(answers, &to)));
     let phase = Phase { outage: Some(Outage::Down), ..Phase::of(step.map_err(|one| refuse(vec![one]))?) };
     let summary = "no data loss; writes to these shards fail for about a second".to_owned();
     let plan = Plan { summary, ..situation.plan(id, now, Goal::LeadShards { pod: to.clone() }, accepted) };
-    Ok(Some(plan.with_phases([phase]).with_step_timeout(request.step_timeout)))
+    Ok(plan.with_phases([phase]).with_step_timeout(request.step_timeout))
 }
 
 /// The only leader, or the reasons against any transfer.

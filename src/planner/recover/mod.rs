@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! read      fence each member whose server does not respond; a helper pod records its position on its PVC
-//! recover   fence the members that are given up; start the newest one alone; let the other survivors join
+//! recover   fence the members whose data is discarded; start the newest one alone; let the other survivors join
 //! ```
 //!
 //! A recorded position is true as long as its fence stands, and ends with it. So the second run needs no journal of the first.
@@ -18,7 +18,7 @@ use super::promote::{check_queried, common_objections};
 use super::{Promote, Refusal, Situation};
 use crate::engine::{AcceptedLoss, EMPTY, Recovery};
 use crate::model::{NodeName, Objection, PodName, Rule, is_at};
-use crate::phrase::{agree, list};
+use crate::phrase::list;
 use crate::plan::{Confirmation, Goal, ObjectRef, Plan, RunId};
 
 /// Whether a failover of this database is a recovery.
@@ -51,11 +51,11 @@ pub fn recover(
         Plan { summary, ..situation.plan(id, now, Goal::ReadPositions, accepted) }.with_phases(phases)
     } else {
         let newest = choose(recovery, &positions, to).map_err(|one| refuse(vec![one]))?;
-        let given_up: Vec<_> = positions.iter().filter(|one| !newest.includes(recovery, one)).collect();
-        accepted.extend(request.overrides.accept(check_loss(&given_up, request)).map_err(refuse)?);
+        let discarded: Vec<_> = positions.iter().filter(|one| !newest.includes(recovery, one)).collect();
+        accepted.extend(request.overrides.accept(check_loss(&discarded, request)).map_err(refuse)?);
         let plan = Plan {
-            summary: summary(newest, &given_up),
-            confirmations: confirmations(situation, &positions, &given_up),
+            summary: summary(newest, &discarded),
+            confirmations: confirmations(situation, &positions, &discarded),
             ..situation.plan(id, now, Goal::Recover { from: newest.member.clone() }, accepted)
         };
         steps::recover(situation, recovery, &positions, newest, plan).map_err(|one| refuse(vec![one]))?
@@ -117,13 +117,13 @@ fn check_outside_members(situation: &Situation<'_>) -> Option<Objection> {
     })
 }
 
-/// Without a terminal, only `--accept-loss any` gives data up. Its amount cannot be measured.
-fn check_loss(given_up: &[&Position], request: &Promote) -> Option<Objection> {
-    (!given_up.is_empty() && matches!(request.failover, Some(AcceptedLoss::Bytes(_)))).then(|| {
+/// Without a terminal, only `--accept-loss any` discards data. Its amount cannot be measured.
+fn check_loss(discarded: &[&Position], request: &Promote) -> Option<Objection> {
+    (!discarded.is_empty() && matches!(request.failover, Some(AcceptedLoss::Bytes(_)))).then(|| {
         Rule::Loss
-            .unknown(given_up.iter().map(|one| one.describe()).collect::<Vec<_>>().join("; "))
-            .limit("a member that may have newer data must be given up explicitly")
-            .hint(format!("bring {} back, or pass --accept-loss any", names(given_up)))
+            .unknown(discarded.iter().map(|one| one.describe()).collect::<Vec<_>>().join("; "))
+            .limit("data that may be newer is only discarded on request")
+            .hint(format!("bring {} back, or pass --accept-loss any", names(discarded)))
     })
 }
 
@@ -161,17 +161,17 @@ fn names(positions: &[&Position]) -> String {
     list(&positions.iter().map(|one| &one.member).collect::<Vec<_>>())
 }
 
-fn summary(newest: &Position, given_up: &[&Position]) -> String {
+fn summary(newest: &Position, discarded: &[&Position]) -> String {
     let newest = &newest.member;
-    if given_up.is_empty() {
+    if discarded.is_empty() {
         return format!("no data loss: {newest} has all data of the other members");
     }
-    format!("DATA LOSS is possible: what only {} {} is lost", names(given_up), agree(given_up.len(), "has"))
+    format!("DATA LOSS is possible: writes that exist only on {} are discarded", names(discarded))
 }
 
-fn confirmations(situation: &Situation<'_>, positions: &[Position], given_up: &[&Position]) -> Vec<Confirmation> {
-    let loss = given_up.first().map(|first| Confirmation {
-        statement: format!("the data of {} is given up", names(given_up)),
+fn confirmations(situation: &Situation<'_>, positions: &[Position], discarded: &[&Position]) -> Vec<Confirmation> {
+    let loss = discarded.first().map(|first| Confirmation {
+        statement: format!("the data of {} is discarded", names(discarded)),
         word: first.member.to_string(),
     });
     let mut all: Vec<_> = loss

@@ -62,7 +62,7 @@ pub fn positions(situation: &Situation<'_>) -> Vec<Position> {
     let is_arbiter = |pod| situation.topology.member(pod).is_some_and(|one| one.stores_data == Known::Value(false));
     let members: Vec<&PodName> =
         situation.database.rows.iter().filter(|row| row.wanted && !is_arbiter(&row.pod)).map(|row| &row.pod).collect();
-    // Only a run that was abandoned while it read leaves that. No recovery gives up every member.
+    // Only a run that was abandoned while it read leaves that. No recovery discards every member.
     let are_all_unread = members.iter().all(|one| situation.is_fenced(one) && recorded(situation, one).is_none());
     let position = |member: &PodName| {
         let running = situation.with_answers(|answers| recovery.position(answers, member));
@@ -71,7 +71,9 @@ pub fn positions(situation: &Situation<'_>) -> Vec<Position> {
             (_, _, Some(why)) => Source::Lost(why),
             (_, Some(report), _) => parse(recovery, report),
             // Its history has ended with an earlier recovery, so its position would mislead.
-            _ if situation.is_fenced(member) && !are_all_unread => Source::Lost("it was given up earlier".to_owned()),
+            _ if situation.is_fenced(member) && !are_all_unread => {
+                Source::Lost("an earlier recovery has discarded its data".to_owned())
+            }
             _ => Source::Unread,
         };
         let node = situation.node_of(member).cloned().or_else(|| situation.pinned_node_of(member));

@@ -34,6 +34,12 @@ fn is_below_limit_range(error: &str) -> bool {
     error.contains("minimum") && error.contains("usage per") || error.contains("max limit to request ratio")
 }
 
+/// Whether the container of a copy pod could not start its command.
+fn lacks_shell(pod: &Stored<Pod>) -> bool {
+    let ended = pod.first_container_state().and_then(|state| state.terminated.as_ref());
+    ended.and_then(|end| end.reason.as_deref()) == Some("StartError")
+}
+
 impl Migration<'_> {
     /// Creates the new volumes and the copy pods. Done when the pods run, and the new volumes are protected from deletion and have only
     /// data of this run.
@@ -93,7 +99,7 @@ impl Migration<'_> {
         };
         self.require_owned(&pod, &format!("pod/{name}"))?;
         let ended = pod.first_container_state().and_then(|state| state.terminated.as_ref());
-        let lacks_shell = ended.and_then(|end| end.reason.as_deref()) == Some("StartError");
+        let lacks_shell = lacks_shell(&pod);
         match pod.phase() {
             _ if pod.is_terminating() => Ok(Some(format!("{name} is terminating"))),
             "Running" => Ok(None),
@@ -154,19 +160,19 @@ impl Migration<'_> {
     /// Refuses a new volume that is not empty, as a static PV may be: the first pass would delete its files.
     async fn require_empty(&self, relocated: &RelocatedClaim, volume: &Pv) -> Result<StageProgress, ClusterError> {
         let name = format!("pv/{}, the new volume of {},", volume.name(), relocated.claim.name);
+        let mark_as_copy = async || {
+            self.patch_volume(volume, json!({"metadata": {"annotations": {COPIED_ANNOTATION: "true"}}})).await?;
+            Ok(StageProgress::Done)
+        };
         // Without a shell, nothing can list it. It is empty if it was provisioned for this run.
         if self.relocation.empty
             && volume.annotation(STATIC_ANNOTATION).is_none()
-            && !self.is_running(Side::Writer).await?
+            && self.copy_pod(Side::Writer).await?.as_ref().is_some_and(lacks_shell)
         {
-            self.patch_volume(volume, json!({"metadata": {"annotations": {COPIED_ANNOTATION: "true"}}})).await?;
-            return Ok(StageProgress::Done);
+            return mark_as_copy().await;
         }
         match self.run_on_volume(relocated, &for_each_entry(r#"echo "/$f""#), COMMAND_TIMEOUT).await {
-            Answer::Ended { exit_code: 0, stdout, .. } if stdout.is_empty() => {
-                self.patch_volume(volume, json!({"metadata": {"annotations": {COPIED_ANNOTATION: "true"}}})).await?;
-                Ok(StageProgress::Done)
-            }
+            Answer::Ended { exit_code: 0, stdout, .. } if stdout.is_empty() => mark_as_copy().await,
             Answer::Ended { exit_code: 0, stdout, .. } => {
                 self.retain_foreign_data(volume).await?;
                 let entries = few(&stdout.lines().collect::<Vec<_>>());
