@@ -139,8 +139,8 @@ pub(super) enum NodeState {
 impl Condition for NodeCheck {
     fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
         let Self { host, port, group, state } = self;
-        // A removed worker has no metadata. A promoted standby has it, like all others.
-        let can_report = |one: &Pod| matches!(state, NodeState::ListedAsPrimary) || one.meta.name != pod;
+        // A removed worker has no metadata. After a promotion, only the new primary has the current one: the others do not follow it yet.
+        let can_report = |one: &Pod| matches!(state, NodeState::ListedAsPrimary) == (one.meta.name == pod);
         let probed_pods = answers.parse(NodeList::read);
         let list = match probed_pods.first_answer(can_report, metadata) {
             Ok(list) => list,
