@@ -17,7 +17,7 @@ pub(super) fn apply(call: &Call, snapshot: &mut Snapshot) -> Result<(), String> 
     match change {
         Change::DeletePod(pod) => replace_pod(snapshot, pod.as_str())?,
         Change::ForceDeletePod(name) => delete_pods(snapshot, |pod| pod.name() == *name),
-        Change::CopyPod { .. } => {}
+        Change::CopyPod { .. } | Change::RestartProxy(_) => {}
         Change::LabelPod { pod, labels } => relabel(snapshot, pod.as_str(), labels),
         Change::DeleteHelpers { run, with_claims } => {
             let is_helper = |meta: &Meta| meta.labels.get(HELPER_LABEL) == Some(run);

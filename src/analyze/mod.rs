@@ -26,7 +26,7 @@ pub use findings::evidence::{crashed_containers, has_troubled_pod};
 
 use itertools::Itertools;
 
-use crate::model::{Finding, Recognised, Snapshot, Topology, Uid, Workload};
+use crate::model::{Finding, NodeName, Pod, Recognised, Snapshot, Topology, Uid, Workload};
 use facts::context::{DatabaseContext, SetContext};
 use facts::index::Index;
 use facts::leadership::ReplicationState;
@@ -50,6 +50,16 @@ pub const DEFAULT_MAX_LAG_BYTES: u64 = 16 * 1024 * 1024;
 pub fn analyze(snapshot: &Snapshot, criteria: &Criteria) -> Vec<Report> {
     let analysis = Analysis::new(snapshot, criteria);
     snapshot.databases().iter().flat_map(|sets| Report::of_sets(analysis.database(sets).sets)).collect()
+}
+
+/// The pods on a node, and those that wait for it because it has their volume, each with its StatefulSet.
+pub fn members_on<'a>(snapshot: &'a Snapshot, node: &NodeName) -> Vec<(&'a Workload, &'a Pod)> {
+    let index = Index::new(snapshot);
+    let is_pinned = |set: &Workload, pod: &Pod| {
+        snapshot.volumes_of(set, &pod.name()).any(|(_, volume)| index.nodes.reach(volume).node() == Some(node.as_str()))
+    };
+    let members = snapshot.workloads.iter().flat_map(|set| index.members(set).into_iter().map(move |pod| (set, pod)));
+    members.filter(|(set, pod)| pod.node.as_ref().map_or_else(|| is_pinned(set, pod), |own| own == node)).collect()
 }
 
 /// Analyses the databases of a snapshot one at a time, so that not all reports are in memory at once.
@@ -139,6 +149,6 @@ fn facts_of<'a>(
         data_without_pvc: ephemeral::ephemeral_data(context, recognised, topology).is_some(),
     };
     let rows = context.ordinals.iter().map(|ordinal| rows::row(context, topology, ordinal, &safety)).collect();
-    let head = head::head(context, recognised.clone(), topology, rollout);
+    let head = head::head(database, context, recognised.clone(), topology, rollout);
     Facts { head, rows, orphaned_claims: rows::orphaned_claims(context), findings: Vec::new() }
 }

@@ -86,7 +86,8 @@ pub async fn probe_members(
 }
 
 async fn probe_selected(cluster: &Cluster, request: &ReadRequest, snapshot: &mut Snapshot, progress: &dyn Fn(&str)) {
-    let queries = pending_probes(snapshot, request);
+    let mut queries = pending_probes(snapshot, request);
+    queries.extend(super::poolers::pending_probes(snapshot, request));
     let nodes: BTreeSet<NodeName> = members(snapshot).filter_map(|(_, pod)| pod.node.clone()).collect();
     progress(&format!("querying {}", describe_targets(&queries, &nodes)));
     let (usage, probes) = tokio::join!(read_usage(cluster, request, nodes), run_probes(cluster, request, queries));
@@ -134,9 +135,9 @@ pub(crate) fn members(snapshot: &Snapshot) -> impl Iterator<Item = (&Workload, &
 }
 
 /// A query to be sent.
-struct PendingProbe {
-    pod: Pod,
-    probe: Probe,
+pub(super) struct PendingProbe {
+    pub(super) pod: Pod,
+    pub(super) probe: Probe,
 }
 
 /// Queries only the databases of the selected StatefulSets.

@@ -4,6 +4,7 @@ mod data_loss;
 mod diagnostics;
 mod members;
 mod migration;
+mod poolers;
 
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
@@ -18,7 +19,7 @@ use members::probe_databases;
 pub use members::probe_members;
 use migration::{read_attachments, read_unreachable_nodes};
 
-use crate::analyze::{PODS_ONLY_OPERATORS, group_all, group_by_objects, pods_only_operator_hints};
+use crate::analyze::{PODS_ONLY_OPERATORS, group_all, group_by_objects, members_on, pods_only_operator_hints};
 use crate::cluster::{Cluster, ClusterError, Filter, Scope};
 use crate::model::{Gap, HELPER_LABEL, Namespace, NodeName, Pod, PodName, Resource, Snapshot, Workload, WorkloadName};
 use crate::plan::RequiredReads;
@@ -39,6 +40,8 @@ pub struct ReadRequest {
     pub names: Vec<WorkloadName>,
     /// A label selector for the StatefulSets.
     pub labels: Option<String>,
+    /// Selects only the databases with a member on this node.
+    pub node: Option<NodeName>,
     /// Whether databases are queried.
     pub probe: Probing,
     /// Whether kubelets are queried for the usage of volumes.
@@ -60,6 +63,7 @@ impl ReadRequest {
             scope,
             names: Vec::new(),
             labels: None,
+            node: None,
             probe: Probing::No("not queried".to_owned()),
             usage: false,
             attachments: false,
@@ -130,6 +134,13 @@ pub async fn read_cluster(
         collected.snapshot.workloads.iter_mut().for_each(crate::engines::remove_probe_hooks);
     }
     retain_requested(&mut collected, request)?;
+    if let Some(node) = &request.node {
+        let others = select_on_node(&mut collected.snapshot, node)?;
+        collected.unselected.extend(others);
+    }
+    if !matches!(request.probe, Probing::No(_)) {
+        poolers::read_pods(cluster, request, keep, &mut collected).await?;
+    }
     if needs_events(&collected.snapshot) {
         progress("reading events");
         read_events(cluster, request, keep, &mut collected).await?;
@@ -385,6 +396,21 @@ fn retain_requested(collected: &mut Collected, request: &ReadRequest) -> Result<
             Err(ClusterError::NotFound(not_found_message(missing, &request.scope, &existing, &collected.snapshot.pods)))
         }
     }
+}
+
+/// Keeps only the databases with a member on a node, and returns the other StatefulSets.
+///
+/// # Errors
+/// If the node does not exist, or its members are unknown.
+pub fn select_on_node(snapshot: &mut Snapshot, node: &NodeName) -> Result<Vec<Workload>, ClusterError> {
+    if let Some(gap) = [Resource::Pods, Resource::Nodes].into_iter().find_map(|kind| snapshot.gap(kind)) {
+        return Err(ClusterError::Conflict(format!("the members on {node} are unknown: {gap}")));
+    }
+    if snapshot.nodes.iter().all(|one| one.name() != *node) {
+        return Err(ClusterError::NotFound(format!("node/{node} not found; `kubectl get nodes` lists them")));
+    }
+    let sets: HashSet<_> = members_on(snapshot, node).iter().map(|(set, _)| set.meta.uid.clone()).collect();
+    Ok(snapshot.select(|set| sets.contains(&set.meta.uid)))
 }
 
 /// The message for a missing StatefulSet: names the existing ones, and an operator that runs this database without a StatefulSet.

@@ -175,7 +175,7 @@ impl TypedWords {
         let Some(Ok(contents)) = contents else {
             return Vec::new();
         };
-        let scope = self.namespaces.offline_scope();
+        let scope = self.namespaces.widest_scope();
         let sets = contents.snapshot.workloads.into_iter();
         let mut names: Vec<String> = match name_kind {
             NameKind::Namespaces => sets.map(|workload| workload.meta.namespace.0).collect(),

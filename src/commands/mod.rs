@@ -4,6 +4,7 @@ pub mod change;
 pub mod cleanup;
 pub mod complete;
 pub mod completion;
+pub mod drain;
 pub mod engine_args;
 mod journal_args;
 pub mod migrate;
@@ -73,6 +74,8 @@ pub enum Command {
     Promote(promote::Args),
     /// Move members with their data to another node, StorageClass or size, with seconds of downtime
     Migrate(migrate::Args),
+    /// Prepare a node for a reboot or its removal: primaries switch over, members stop or move
+    Drain(drain::Args),
     /// Expand the volumes and their template, or change CPU and memory, without a restart
     Resize(resize::Args),
     /// Give a broken member new volumes, and resync it from the other members
@@ -106,6 +109,7 @@ impl Command {
             Self::ScaleUp(args) => Box::pin(scale_up::run(args, context)).await,
             Self::Promote(args) => Box::pin(promote::run(args, context)).await,
             Self::Migrate(args) => Box::pin(migrate::run(args, context)).await,
+            Self::Drain(args) => Box::pin(drain::run(args, context)).await,
             Self::Resize(args) => Box::pin(resize::run(args, context)).await,
             Self::Rebuild(args) => Box::pin(rebuild::run(args, context)).await,
             Self::Cleanup(args) => Box::pin(cleanup::run(args, context)).await,

@@ -12,7 +12,7 @@ pub struct NamespaceArgs {
     /// Namespace of the StatefulSets [default: the namespace of the current context]
     #[arg(long, short, global = true, value_name = "NAME", conflicts_with = "all_namespaces", value_parser = parse_namespace)]
     pub namespace: Option<String>,
-    /// Select all namespaces (`status`, `snapshot` and `migrate --off-node` only)
+    /// Select all namespaces (`status`, `snapshot` and `drain` only)
     #[arg(long, short = 'A', global = true)]
     pub all_namespaces: bool,
     /// Keep journals and locks in this namespace, which the owners of the StatefulSets cannot write; all users must pass the same one
@@ -51,8 +51,8 @@ impl NamespaceArgs {
         Scope::One(self.explicit_namespace().unwrap_or_else(|| cluster.default_namespace()).into())
     }
 
-    /// The namespaces to read from a file: all of them, unless one is given.
-    pub fn offline_scope(&self) -> Scope {
+    /// The namespaces to read from a file, or on a node: all of them, unless one is given.
+    pub fn widest_scope(&self) -> Scope {
         self.explicit_namespace().map_or(Scope::All, |name| Scope::One(Namespace::from(name)))
     }
 }

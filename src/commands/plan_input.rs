@@ -130,6 +130,7 @@ impl PlanInput {
             hooks: true,
             names: vec![self.name.clone()],
             labels: None,
+            node: None,
             probe: Probing::Repeatedly(self.probe_timeout),
             usage: self.usage,
             attachments: self.attachments,
@@ -147,11 +148,23 @@ impl PlanInput {
         snapshot: &'s Snapshot,
         criteria: &Criteria,
     ) -> Result<Situation<'s>, Failure> {
-        let named = snapshot.workloads.iter().find(|set| set.meta.name == self.name.0).or(snapshot.workloads.first());
-        if let Some(set) = named.filter(|set| set.database.as_ref().is_some_and(|database| database.is_inferred)) {
+        if let Some(set) = self.named(snapshot).filter(|set| set.database.as_ref().is_some_and(|one| one.is_inferred)) {
             return Err(inferred_database(set, &snapshot.workloads));
         }
-        let uid = named.map(|workload| workload.meta.uid.clone()).unwrap_or_default();
+        self.any_situation(snapshot, criteria)
+    }
+
+    fn named<'s>(&self, snapshot: &'s Snapshot) -> Option<&'s Workload> {
+        snapshot.workloads.iter().find(|set| set.meta.name == self.name.0).or(snapshot.workloads.first())
+    }
+
+    /// Like [`Self::situation`], also for a database that can only be shown.
+    pub(super) fn any_situation<'s>(
+        &'s self,
+        snapshot: &'s Snapshot,
+        criteria: &Criteria,
+    ) -> Result<Situation<'s>, Failure> {
+        let uid = self.named(snapshot).map(|workload| workload.meta.uid.clone()).unwrap_or_default();
         Situation::new(snapshot, &uid, self.container.as_deref(), criteria)
             .ok_or_else(|| Failure::new(FailureKind::Usage, format!("statefulset/{} not found", self.name)))
     }

@@ -6,7 +6,7 @@ use super::journal_args::{JournalArgs, journal_failure, resume_hint, warn_unread
 use super::migrate::Migrations;
 use super::namespace_args::parse_names;
 use super::plan_input::{find_database, find_workload};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Scope};
 use crate::collect::read_statefulsets;
 use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
@@ -140,9 +140,9 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
     };
     if let Some(part) = sequence.foreign_part().filter(|_| !is_trusted) {
         let message = format!("run {} was not recorded on this machine, and names {part}", run.plan.id);
-        return Err(
-            Failure::new(FailureKind::Refused, message).hint("repeat the `migrate` command for the remaining members")
-        );
+        let command = if run.plan.drain().is_some() { "drain" } else { "migrate" };
+        let hint = format!("repeat the `{command}` command for the remaining members");
+        return Err(Failure::new(FailureKind::Refused, message).hint(hint));
     }
     let resume = resume_hint(&journals.workload, journals.location);
     let hint = format!("the {} is only partly done; before any other change, you can {resume}", sequence.noun());
@@ -169,8 +169,9 @@ async fn continue_sequence(
         Sequence::Migration { pod, options } => {
             Box::pin(migrations(options).migrate(&workload().await?, pod, interrupt)).await
         }
-        Sequence::Evacuation(rest) => {
-            Box::pin(migrations(&rest.options).resume_evacuation(plan, rest, interrupt)).await
+        Sequence::Drain(drain) => {
+            let scope = if drain.all_namespaces { Scope::All } else { Scope::One(plan.workload.namespace.clone()) };
+            Box::pin(super::drain::drain(migrations(&drain.options), drain, scope, interrupt)).await
         }
     }
 }

@@ -10,6 +10,7 @@ use super::Context;
 use super::engine_args::ProbeArgs;
 use super::namespace_args::parse_names;
 use crate::advise;
+use crate::analyze::facts::poolers::poolers;
 use crate::analyze::report::Report;
 use crate::analyze::{AnalysedDatabase, Analysis, Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::archive;
@@ -67,6 +68,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         scope: scope.clone(),
         names,
         labels: None,
+        node: None,
         probe: args.probes.probing(None),
         usage: true,
         attachments: false,
@@ -85,8 +87,8 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     if let Some(gap) = snapshot.gap(Resource::StatefulSets) {
         context.ui.warn(&gap.to_string());
     }
-    objects.retain(|object| is_related(object, &snapshot, &scope));
     snapshot.probes = redacted_probes(&snapshot, &request);
+    objects.retain(|object| is_related(object, &snapshot, &scope));
     let contents = describe_contents(&objects, snapshot.probes.len());
     if snapshot.has_read(Resource::Attachments) {
         let why = "the snapshot has only those of its volumes".to_owned();
@@ -121,8 +123,11 @@ fn redacted_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<ProbeOutpu
     let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: request.engine.clone() };
     let of_database = |sets: Vec<&Workload>| {
         let pods = snapshot.pods_of(&sets);
-        let outputs =
-            pods.iter().flat_map(|pod| snapshot.probes.iter().filter(|output| output.pod_uid == pod.meta.uid));
+        let poolers = poolers(snapshot, &sets);
+        let is_own = |output: &&ProbeOutput| {
+            pods.iter().copied().chain(poolers.iter().map(|one| one.pod)).any(|pod| output.pod_uid == pod.meta.uid)
+        };
+        let outputs = snapshot.probes.iter().filter(is_own);
         let mut database = snapshot.around(&sets[0].meta.uid);
         engines::redact(outputs.cloned().collect(), |outputs| {
             database.probes = outputs;
@@ -182,6 +187,7 @@ fn is_related(object: &Value, snapshot: &Snapshot, scope: &Scope) -> bool {
     };
     match text("/kind") {
         "StatefulSet" => chosen(text("/metadata/name")),
+        "Pod" if snapshot.probes.iter().any(|output| output.pod_uid.as_str() == text("/metadata/uid")) => true,
         "Pod" => snapshot.workloads.iter().any(|workload| {
             workload.ordinal_of(text("/metadata/name")).is_some()
                 && workload.meta.namespace.as_str() == text("/metadata/namespace")

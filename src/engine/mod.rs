@@ -54,6 +54,8 @@ pub struct Engine {
     pub is_verified: bool,
     /// Whether the members of one cluster can run in several StatefulSets. Otherwise each StatefulSet is a database.
     pub spans_statefulsets: bool,
+    /// Whether its clients may connect through PgBouncer or Pgpool-II.
+    pub has_postgres_poolers: bool,
     pub copies: Copies,
     pub fixed_settings: FixedSettings,
 
@@ -123,6 +125,7 @@ impl Engine {
         title: "generic",
         is_verified: false,
         spans_statefulsets: true,
+        has_postgres_poolers: false,
         copies: Copies::USUAL,
         fixed_settings: FixedSettings { memory: "its caches", cpu: "its threads" },
         recognition: &fingerprint::Fingerprint::NONE,

@@ -32,6 +32,7 @@ use crate::model::{ContainerName, Pod, ProbeOutput, Recognised, Topology, Worklo
 use crate::plan::Operation;
 
 pub use generic::hooks::{hook_argv, is_hook, remove_probe_hooks};
+pub use postgres::{pgbouncer, pgpool};
 pub use redact::redact;
 
 /// All engines, in the order of recognition. `generic` accepts every workload and is last.

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use k8s_openapi::api::core::v1 as core;
 use kubectl_stateful_mover::program::find_mover;
 use serde_json::json;
@@ -82,6 +83,7 @@ impl<'a> LiveCluster<'a> {
                 .map(|set| set.name.clone())
                 .collect(),
             labels: None,
+            node: None,
             probe: Probing::Repeatedly(self.plan.probe_timeout.map_or(PROBE_TIMEOUT, Timeout::duration)),
             usage: reads.usage,
             attachments: reads.attachments,
@@ -143,6 +145,7 @@ impl<'a> LiveCluster<'a> {
             | Effect::Pipe { .. }
             | Effect::PipeToNewPod { .. }
             | Effect::Coordinate { .. }
+            | Effect::Poolers { .. }
             | Effect::RunHelperPod(_)
             | Effect::DeleteHelperPod { .. }
             | Effect::SnapshotClaims { .. }
@@ -173,6 +176,7 @@ impl<'a> LiveCluster<'a> {
             Effect::Coordinate { waiter, trigger, description: _ } => {
                 Box::pin(self.coordinate(waiter, trigger, &[])).await.map_err(|(_, why)| why)
             }
+            Effect::Poolers { commands, description: _ } => self.run_in_poolers(commands).await,
             Effect::Command { pod, container, description: _, operation } => {
                 self.run(pod, container, operation).await.map(|_| ())
             }
@@ -295,6 +299,18 @@ impl<'a> LiveCluster<'a> {
         let command = self.command(&pod.name, container, operation).await?;
         self.ensure_same_member(pod).await?;
         self.exec_mutating(&command, None).await
+    }
+
+    async fn run_in_poolers(&self, commands: &[Process]) -> Result<(), SendError> {
+        join_all(commands.iter().map(|command| self.run_in_pooler(command))).await.into_iter().collect()
+    }
+
+    async fn run_in_pooler(&self, Process { pod, container, operation }: &Process) -> Result<(), SendError> {
+        let pods = self.cluster.namespaced::<core::Pod>(&self.plan.workload.namespace);
+        if pods.find_same(&pod.name, &pod.uid).await?.is_none_or(|found| found.is_terminating()) {
+            return Ok(());
+        }
+        self.exec_mutating(&self.command(&pod.name, container, operation).await?, None).await.map(drop)
     }
 
     /// Runs one polling attempt. External programs report only an exit code, so any non-zero code means retry.

@@ -233,6 +233,10 @@ pub enum Code {
     WritesToReplica,
     /// A Service for writes selects no ready pod, although there is a primary.
     WritesUnrouted,
+    /// A connection pooler holds its clients.
+    PoolerPaused,
+    /// A connection pooler or proxy does not lead to the primary.
+    PoolerMisrouted,
     /// A lower `replicas` has removed the primary, or voters that the quorum needs.
     ScaledAway,
     /// A failed primary would start empty, and its replicas would resync from it.

@@ -94,6 +94,8 @@ pub enum Change {
     DeletePod(PodName),
     /// Removes a pod without its kubelet.
     ForceDeletePod(PodName),
+    /// Deletes the pods of a proxy, by their label selector.
+    RestartProxy(String),
     /// Creates the pod `to` from the manifest of another member, in the place of a controller that waits.
     CopyPod {
         namespace: Namespace,
@@ -304,6 +306,7 @@ impl Change {
             |field: &str| format!(r#"{{"spec":{{"persistentVolumeClaimRetentionPolicy":{{"{field}":"Retain"}}}}}}"#);
         match self {
             Self::DeletePod(pod) => command("delete pod {}", &[pod]),
+            Self::RestartProxy(selector) => command("delete pods -l {}", &[selector]),
             Self::ForceDeletePod(pod) => command("delete pod {} --force", &[pod]),
             Self::CopyPod { namespace, from, to, ordinal } => command(
                 r#"get pod {} -n {} -o yaml | sed -E '/^  nodeName:/d; s/(ame: [a-z0-9.-]*){}$/\1{}/; s/(pod-index:).*/\1 "{}"/' | kubectl create -f -"#,
@@ -365,6 +368,7 @@ impl Change {
     fn action(&self) -> String {
         match self {
             Self::DeletePod(pod) | Self::ForceDeletePod(pod) => format!("delete {pod}"),
+            Self::RestartProxy(_) => "restart the proxy".to_owned(),
             Self::CopyPod { to, .. } => format!("create {to}"),
             Self::LabelPod { pod, .. } => format!("restore the labels of {pod}"),
             Self::DeleteHelpers { with_claims: false, .. } => "delete the helper pods".to_owned(),

@@ -47,7 +47,7 @@ pub use revision::{Revision, is_other_program};
 pub use rules::{Allow, Rule};
 pub use scheduling::{AntiAffinityTerm, SchedulingRules, Toleration};
 pub use script::{Outcome, Script};
-pub use snapshot::{Answer, Gap, Probe, ProbeOutput, Resource, RunState, Snapshot, UnfinishedRun};
+pub use snapshot::{Answer, Gap, POOLER_PROBE, Probe, ProbeOutput, Resource, RunState, Snapshot, UnfinishedRun};
 pub use storage::{
     Claim, ClaimReference, DATA_SINCE_ANNOTATION, Expansion, FENCE_LABEL, FENCED_UID, NodeTerm, POSITION_ANNOTATION,
     PROVISIONED_BY, RETAINED_DATA_LABEL, RETAINED_LABEL, ResizeStatus, RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL,

@@ -139,7 +139,12 @@ impl Snapshot {
         let (sets, namespace) = (self.database_of(set), &set.meta.namespace);
         let is_own =
             |of: &Namespace, name: &str| of == namespace && sets.iter().any(|set| name.contains(&set.meta.name));
-        let pods = copy(&self.pods, |pod| is_own(&pod.meta.namespace, &pod.meta.name));
+        let is_queried =
+            |pod: &&Pod| self.probes.iter().any(|output| output.pod_uid == pod.meta.uid && output.id == POOLER_PROBE);
+        let near = self.pods.iter().filter(|pod| pod.meta.namespace == *namespace);
+        let poolers: Vec<&str> = near.filter(is_queried).map(|pod| pod.meta.name.as_str()).collect();
+        let is_related = |of: &Namespace, name: &str| is_own(of, name) || of == namespace && poolers.contains(&name);
+        let pods = copy(&self.pods, |pod| is_related(&pod.meta.namespace, &pod.meta.name));
         let is_used = |name: &str| pods.iter().flat_map(|pod| &pod.claims).any(|(_, claim)| claim.as_str() == name);
         let is_claim = |of: &Namespace, name: &str| is_own(of, name) || of == namespace && is_used(name);
         Self {
@@ -157,7 +162,7 @@ impl Snapshot {
             events: copy(&self.events, |event| is_own(&event.namespace, &event.name)),
             logs: self.logs.clone(),
             usage: copy(&self.usage, |usage| is_own(&usage.namespace, usage.pod.as_str())),
-            probes: copy(&self.probes, |output| is_own(&output.namespace, output.pod.as_str())),
+            probes: copy(&self.probes, |output| is_related(&output.namespace, output.pod.as_str())),
             runs: self.runs.clone(),
             last_promoted: self.last_promoted.clone(),
             gaps: self.gaps.clone(),
@@ -426,6 +431,9 @@ pub struct Probe {
     /// The command and its arguments.
     pub argv: Vec<String>,
 }
+
+/// The name of the probe of a connection pooler, whose pod may be no member.
+pub const POOLER_PROBE: &str = "pgbouncer";
 
 /// The result of a probe.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -100,9 +100,7 @@ impl RetainedData {
             Self::Superseded => format!("the data of {member} from before its migration or rebuild"),
             Self::Copy => format!("an unused copy of the data of {member}"),
             Self::Rescued => format!("a copy of the data of {member}, whose own volume could not be read"),
-            Self::Replaced => {
-                "the data of the former primary, with any writes that its successor never received".to_owned()
-            }
+            Self::Replaced => "the data of a failed member, with any writes that the others never received".to_owned(),
             Self::Unique => format!("data of {member} that its current volume may lack"),
         }
     }

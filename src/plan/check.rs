@@ -229,6 +229,11 @@ pub enum SafeTo {
     },
     /// Start a peer with empty volumes: the others have a complete copy of all its data.
     Empty(PodName),
+    /// Evict a pod from a node that is drained.
+    Evict {
+        pod: ObjectRef,
+        state: PlannedState,
+    },
     /// Replace a pod, whose member is in the state that the plan expects.
     Restart {
         pod: ObjectRef,

@@ -54,6 +54,9 @@ pub enum Effect {
         trigger: Process,
         description: String,
     },
+    /// Runs commands in connection poolers, all at the same time, and repeats them while one reports `again`. A pooler whose pod is gone
+    /// holds no clients, and is skipped.
+    Poolers { commands: Vec<Process>, description: String },
     /// Changes a label in a Service's selector, if it still has the old value.
     SetServiceSelector {
         service: ObjectRef,
@@ -280,6 +283,7 @@ impl std::fmt::Display for Effect {
             | Self::Pipe { description, .. }
             | Self::PipeToNewPod { description, .. }
             | Self::Coordinate { description, .. }
+            | Self::Poolers { description, .. }
             | Self::Wait { description } => f.write_str(description),
             Self::SetServiceSelector { service, to, .. } => write!(f, "point service/{} to {to}", service.name),
             Self::ReplaceEndpoint { service, list, to, .. } => {
@@ -369,6 +373,7 @@ impl Effect {
             Self::Pipe { from: one, into: other, .. } | Self::Coordinate { trigger: one, waiter: other, .. } => {
                 vec![of(one), of(other)]
             }
+            Self::Poolers { commands, .. } => commands.iter().map(of).collect(),
             Self::PipeToNewPod { from, member, operation, .. } => vec![of(from), (member.as_str(), operation)],
             Self::RunHelperPod(helper) => {
                 helper.input.iter().map(of).chain([(helper.member.as_str(), &helper.operation)]).collect()
@@ -417,6 +422,7 @@ impl Effect {
             | Self::SnapshotClaims { .. }
             | Self::DeleteVolume { .. }
             | Self::Cordon { .. }
+            | Self::Poolers { .. }
             | Self::Wait { .. } => Vec::new(),
         }
     }
@@ -432,7 +438,8 @@ impl Effect {
             | Self::Poll { .. }
             | Self::Pipe { .. }
             | Self::PipeToNewPod { .. }
-            | Self::Coordinate { .. } => {
+            | Self::Coordinate { .. }
+            | Self::Poolers { .. } => {
                 vec![Permission::new("get", "", "pods"), Permission::new("create", "", "pods/exec")]
             }
             Self::SetServiceSelector { .. } => {

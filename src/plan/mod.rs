@@ -49,7 +49,7 @@ pub use resize::{
 };
 pub use restart::{PlannedState, RestartKind, Revert, RollingRestart};
 pub use run::{JournalEntry, JournalEvent, Progress, ROLES_KNOWN_FOR, Run, RunStatus, Unreadable};
-pub use sequence::{Evacuation, MigrateOptions, Sequence};
+pub use sequence::{Drain, MigrateOptions, Sequence};
 pub use step::{Reversal, Step, Timeout, Undo, When};
 
 /// The version of the stored format. Journals of other versions are refused.
@@ -160,6 +160,14 @@ pub enum Goal {
     Cleanup,
     /// Replace the pod of a member.
     Restart { pod: PodName },
+    /// Keep new pods off a node that is drained.
+    Cordon { node: NodeName },
+    /// Stop a member on a cordoned node.
+    Evict {
+        pod: PodName,
+        /// Whether it starts on another node. Otherwise it is down until its own is uncordoned.
+        moves: bool,
+    },
     /// Keep the controller from replacing pods, or let it do so again.
     Rollout {
         /// Whether the update strategy is `OnDelete` afterwards.
@@ -210,6 +218,9 @@ impl std::fmt::Display for Goal {
             Self::Recover { from } => write!(f, "recover from {from}"),
             Self::Cleanup => write!(f, "cleanup"),
             Self::Restart { pod } => write!(f, "restart {pod}"),
+            Self::Cordon { node } => write!(f, "cordon {node}"),
+            Self::Evict { pod, moves: true } => write!(f, "move {pod}"),
+            Self::Evict { pod, moves: false } => write!(f, "stop {pod}"),
             Self::Rollout { held: true } => write!(f, "hold rollout"),
             Self::Rollout { held: false } => write!(f, "end rollout"),
             Self::Resize(Resized::Volumes) => write!(f, "expand volumes"),
@@ -333,6 +344,11 @@ impl Plan {
     /// The rolling restart that it is a part of.
     pub fn rolling(&self) -> Option<&RollingRestart> {
         if let Some(Sequence::Rolling(rolling)) = &self.part_of { Some(rolling) } else { None }
+    }
+
+    /// The drain that it is a part of.
+    pub fn drain(&self) -> Option<&Drain> {
+        if let Some(Sequence::Drain(drain)) = &self.part_of { Some(drain) } else { None }
     }
 
     /// The steps that give a member other volumes.

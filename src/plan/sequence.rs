@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{CopyOptions, RollingRestart, Strategy, VolumeChange};
-use crate::model::{NodeName, PodName, Uid};
+use crate::model::{NodeName, PodName};
 
 /// What remains to do after a run. Each run stores this, so `resume` needs only the latest journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,20 +13,19 @@ pub enum Sequence {
     Rolling(RollingRestart),
     /// The migration of a member, after the switchover from it.
     Migration { pod: PodName, options: MigrateOptions },
-    /// `migrate --off-node`.
-    Evacuation(Evacuation),
+    /// `drain`. What remains follows from the state of the node.
+    Drain(Drain),
 }
 
-/// The members that are still to leave a node.
+/// The flags of `drain` that apply to each of its runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Evacuation {
+pub struct Drain {
     pub node: NodeName,
-    /// The member of this run. A switchover may give it another pod.
-    pub current: PodName,
-    /// The pods of the members after it.
-    pub later: Vec<Uid>,
+    /// Otherwise only the namespace of the run.
     pub all_namespaces: bool,
+    /// Whether the data leaves the node too.
+    pub for_good: bool,
     pub options: MigrateOptions,
 }
 
@@ -48,16 +47,17 @@ impl Sequence {
     pub fn noun(&self) -> &'static str {
         match self {
             Self::Rolling(rolling) => rolling.kind.noun(),
-            Self::Migration { .. } | Self::Evacuation(_) => "migration",
+            Self::Migration { .. } => "migration",
+            Self::Drain(_) => "drain",
         }
     }
 
     /// What it names beyond the database of its run. The cluster cannot confirm that, so the journal must be trusted.
     pub fn foreign_part(&self) -> Option<&'static str> {
         let copy = match self {
-            Self::Evacuation(evacuation) if !evacuation.later.is_empty() => return Some("other members of a node"),
+            Self::Drain(_) => return Some("other members of a node"),
             Self::Rolling(rolling) => &rolling.storage.as_ref()?.copy,
-            Self::Migration { options, .. } | Self::Evacuation(Evacuation { options, .. }) => &options.copy,
+            Self::Migration { options, .. } => &options.copy,
         };
         copy.image.as_ref().map(|_| "an image for the copy pods")
     }

@@ -9,6 +9,7 @@
 //!             recover      the plans for a cluster without a majority
 //!             migrate      the plan of a migration
 //!             restart      the order and the plans of a rolling restart
+//!             drain        what each member on a node needs, and the plans for that
 //!             resize       the plans for larger volumes, another template, and CPU and memory
 //!             checks       whether a check holds
 //! Plan     -> verified     whether the operation was tested on a real cluster of the engine
@@ -17,11 +18,13 @@
 //! ```
 
 mod checks;
+pub mod drain;
 mod gitops;
 mod helper;
 
 mod migrate;
 mod objections;
+mod pooler;
 mod promote;
 mod recover;
 mod resize;
@@ -37,6 +40,7 @@ pub use checks::{current_pod, data_loss_probe, judge, possible_other_primary, wr
 pub use migrate::{
     Cleanup, Migrate, Strategy, choose_volume, cleanup, members_with_leftovers, migrate, migration_state,
 };
+pub use pooler::holds_clients;
 pub use promote::{
     Candidate, Promote, candidates, has_shard_leaders, is_step_down, lead_shards, measure_data_loss, no_replica,
     promote, promoted_set, repair, transfer,

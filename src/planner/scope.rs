@@ -72,6 +72,7 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
                 && are_of_member(helper.volumes.fenced(), &helper.member)
                 && helper.input.iter().all(|input| engines::is_pipe(&input.operation, &helper.operation))
         }
+        Effect::Poolers { commands, .. } => commands.iter().all(|one| engines::pgbouncer::is_operation(&one.operation)),
         Effect::Pipe { from, into, .. } => engines::is_pipe(&from.operation, &into.operation),
         Effect::PipeToNewPod { from, operation, .. } => engines::is_pipe(&from.operation, operation),
         Effect::DeleteHelperPod { helper, member, fenced } => {

@@ -9,7 +9,8 @@ use crate::engine::{Engine, ProbeAnswers, Recovery, RemovalRequest};
 use crate::engines;
 use crate::model::{
     Accepted, Change, Claim, ClaimName, Command, ContainerName, Finding, Known, Namespace, Node, NodeName, Objection,
-    Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource, Role, Snapshot, Topology, Uid, Volume, Workload, retained_for,
+    ObjectionKind, Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource, Role, Snapshot, Topology, Uid, Volume,
+    Workload, retained_for,
 };
 use crate::plan::{BoundVolume, FORMAT, Goal, ObjectRef, Plan, RunId, Step, WorkloadRef};
 
@@ -184,6 +185,13 @@ impl<'a> Situation<'a> {
     /// The namespace of the database.
     pub fn namespace(&self) -> &'a Namespace {
         &self.workload.meta.namespace
+    }
+
+    /// Why a member is not yet in its cluster with all its data; `None` if all are.
+    pub fn out_of_sync(&self) -> Option<String> {
+        let members = self.database.rows.iter().filter(|row| row.wanted && !self.is_primary(&row.pod));
+        let mut objections = members.filter_map(|row| super::checks::has_rejoined(self, &row.pod).objection());
+        objections.find(|one| one.kind == ObjectionKind::Transient).map(|one| one.measured)
     }
 
     /// Whether all members are ready.

@@ -21,6 +21,7 @@ pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan,
         | Goal::StepDown { .. }
         | Goal::LeadShards { .. }
         | Goal::Migrate { .. }
+        | Goal::Evict { .. }
         | Goal::Restart { .. } => !engine.is_verified,
         Goal::ScaleUp { .. } if plan.steps().any(|step| matches!(step.effect, Effect::RunHelperPod(_))) => {
             !engine.is_rebuild_verified()
@@ -29,6 +30,7 @@ pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan,
         Goal::ReadPositions
         | Goal::Recover { .. }
         | Goal::Cleanup
+        | Goal::Cordon { .. }
         | Goal::Resize(_)
         | Goal::Snapshot
         | Goal::Rollout { .. }

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use super::{Progress, Ui, Written};
+use super::{Ui, Written};
 use crate::view::text;
 
 /// A screen that is replaced sooner would only flicker.
@@ -14,12 +14,7 @@ impl Ui {
     ///
     /// # Errors
     /// When the terminal fails.
-    pub async fn show_draft_during<T>(
-        &self,
-        progress: &Progress,
-        draft: &str,
-        work: impl Future<Output = T>,
-    ) -> io::Result<T> {
+    pub async fn show_draft_during<T>(&self, draft: &str, work: impl Future<Output = T>) -> io::Result<T> {
         let mut work = std::pin::pin!(work);
         tokio::select! {
             done = &mut work => return Ok(done),
@@ -27,11 +22,11 @@ impl Ui {
         }
         let shown = self.height(draft);
         if let Some(rows) = shown
-            && progress.suspend(|| self.print(draft))? == Written::All
+            && self.print(draft)? == Written::All
         {
             let done = work.await;
             // Moves to the first line of the draft and clears everything below.
-            let _: Written = progress.suspend(|| self.print(&format!("\x1b[{rows}A\r\x1b[J")))?;
+            let _: Written = self.print(&format!("\x1b[{rows}A\r\x1b[J"))?;
             return Ok(done);
         }
         Ok(work.await)

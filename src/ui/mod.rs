@@ -67,6 +67,8 @@ pub struct Ui {
     unicode: bool,
     verbosity: Verbosity,
     flags: CommandFlags,
+    /// They are hidden while anything else is written.
+    progress_lines: indicatif::MultiProgress,
 }
 
 impl Ui {
@@ -85,6 +87,7 @@ impl Ui {
             unicode: size::supports_unicode(|name| std::env::var(name).ok()),
             verbosity: settings.verbosity,
             flags: CommandFlags::default(),
+            progress_lines: progress::lines(),
         }
     }
 
@@ -105,6 +108,7 @@ impl Ui {
             unicode: screen.unicode,
             verbosity,
             flags: CommandFlags::default(),
+            progress_lines: progress::lines(),
         }
     }
 
@@ -138,7 +142,7 @@ impl Ui {
     /// Writes a result to standard output, unchanged.
     pub fn print(&self, result: &str) -> io::Result<Written> {
         let mut out = lock(&self.out);
-        tolerate_broken_pipe(out.write_all(result.as_bytes()).and_then(|()| out.flush()))
+        tolerate_broken_pipe(self.without_progress(|| out.write_all(result.as_bytes()).and_then(|()| out.flush())))
     }
 
     /// Writes one line to standard output; on a terminal, it is wrapped at spaces.
@@ -182,7 +186,12 @@ impl Ui {
     pub fn print_stderr(&self, preformatted: &str) {
         let mut err = lock(&self.err);
         // An error of standard error cannot be reported anywhere.
-        let _ = err.write_all(self.flags.add_to_text(preformatted).as_bytes()).and_then(|()| err.flush());
+        let text = self.flags.add_to_text(preformatted);
+        let _ = self.without_progress(|| err.write_all(text.as_bytes()).and_then(|()| err.flush()));
+    }
+
+    fn without_progress<T>(&self, write: impl FnOnce() -> T) -> T {
+        if self.shows_progress() { self.progress_lines.suspend(write) } else { write() }
     }
 
     /// Whether progress on standard error is visible to a person.
@@ -191,11 +200,9 @@ impl Ui {
     }
 
     /// Shows a progress line until the result is dropped.
-    ///
-    /// Drop it before writing anything else.
     pub fn progress(&self, message: &str) -> Progress {
         if self.err_is_terminal && self.verbosity == Verbosity::Normal {
-            Progress::begin(&text::clean(message))
+            Progress::begin(&text::clean(message), &self.progress_lines)
         } else {
             Progress::none()
         }
@@ -215,16 +222,14 @@ impl Ui {
         let indent = message.len() - body.len();
         let hanging = indent + 2;
         let lines = text::wrap(body, width.saturating_sub(prefix.len() + indent), width.saturating_sub(hanging));
-        let mut err = lock(&self.err);
-        for (at, line) in lines.iter().enumerate() {
-            // An error of standard error cannot be reported anywhere.
-            let _ = match at {
-                0 if prefix.is_empty() => writeln!(err, "{style}{:indent$}{line}{style:#}", ""),
-                0 => writeln!(err, "{style}{prefix}{style:#}{line}"),
-                _ => writeln!(err, "{:hanging$}{line}", ""),
-            };
-        }
-        let _ = err.flush();
+        let line = |(at, line): (usize, &String)| match at {
+            0 if prefix.is_empty() => format!("{style}{:indent$}{line}{style:#}\n", ""),
+            0 => format!("{style}{prefix}{style:#}{line}\n"),
+            _ => format!("{:hanging$}{line}\n", ""),
+        };
+        let (text, mut err) = (lines.iter().enumerate().map(line).collect::<String>(), lock(&self.err));
+        // An error of standard error cannot be reported anywhere.
+        let _ = self.without_progress(|| err.write_all(text.as_bytes()).and_then(|()| err.flush()));
     }
 }
 

@@ -6,7 +6,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use console::Term;
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle, TermLike};
+use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle, TermLike};
 
 use crate::plan::Amount;
 use crate::view::text;
@@ -65,6 +65,11 @@ impl TermLike for Narrow {
     }
 }
 
+/// The place for all progress lines: databases that are changed at the same time have one each.
+pub(super) fn lines() -> MultiProgress {
+    MultiProgress::with_draw_target(ProgressDrawTarget::term_like(Box::new(Narrow(Term::buffered_stderr()))))
+}
+
 /// A progress line that is shown until it is dropped.
 #[derive(Default)]
 pub struct Progress {
@@ -84,28 +89,19 @@ impl Progress {
         Self::default()
     }
 
-    /// Shows `message` after `SHOW_DELAY`.
-    pub(super) fn begin(message: &str) -> Self {
+    /// Shows `message` after `SHOW_DELAY`, below the other `lines`.
+    pub(super) fn begin(message: &str, lines: &MultiProgress) -> Self {
         let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::hidden());
         set_template(&bar, LINE);
         bar.set_message(message.to_owned());
         let (cancel, cancelled) = mpsc::channel::<()>();
-        let line = bar.clone();
+        let (line, lines) = (bar.clone(), lines.clone());
         let timer = thread::Builder::new().name("progress".to_owned()).spawn(move || {
             if cancelled.recv_timeout(SHOW_DELAY) == Err(RecvTimeoutError::Timeout) {
-                line.set_draw_target(ProgressDrawTarget::term_like(Box::new(Narrow(Term::buffered_stderr()))));
-                line.enable_steady_tick(TICK);
+                lines.add(line).enable_steady_tick(TICK);
             }
         });
         Self { shown: Some(Shown { bar, cancel: Some(cancel), timer: timer.ok() }) }
-    }
-
-    /// Hides the line while `write` runs.
-    pub fn suspend<T>(&self, write: impl FnOnce() -> T) -> T {
-        match &self.shown {
-            Some(shown) => shown.bar.suspend(write),
-            None => write(),
-        }
     }
 
     /// Changes the message.

@@ -72,6 +72,8 @@ fn operation(goal: &Goal) -> String {
         | Goal::Recover { .. }
         | Goal::Migrate { .. }
         | Goal::Restart { .. }
+        | Goal::Cordon { .. }
+        | Goal::Evict { .. }
         | Goal::Rollout { .. }
         | Goal::Resize(_)
         | Goal::Snapshot

@@ -11,6 +11,7 @@
 
 pub mod candidates;
 mod difference;
+pub mod drain;
 pub mod event;
 mod flags;
 pub mod history;

@@ -196,6 +196,8 @@ fn headline(plan: &Plan) -> String {
         Goal::StepDown { .. }
         | Goal::LeadShards { .. }
         | Goal::Restart { .. }
+        | Goal::Cordon { .. }
+        | Goal::Evict { .. }
         | Goal::Resize(_)
         | Goal::Snapshot
         | Goal::Rollout { .. } => plan.goal.to_string(),

@@ -84,7 +84,13 @@ fn particulars(plan: &Plan) -> Vec<String> {
 pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
     let plan = &run.plan;
     match &plan.goal {
-        Goal::Restart { pod } => {
+        Goal::Evict { pod, moves: false } => format!("{pod} stopped"),
+        Goal::Cordon { node } => format!("{node} cordoned"),
+        Goal::Exchange { primary, candidate, .. } => {
+            let pause = write_pause.map(|pause| format!(": writes paused for at most {:.1} s", pause.as_secs_f64()));
+            format!("{primary} and {candidate} exchanged their volumes{}", pause.unwrap_or_default())
+        }
+        Goal::Restart { pod } | Goal::Evict { pod, moves: true } => {
             let times = run.entries.first().zip(run.entries.last());
             let seconds = times.map_or(0, |(first, last)| last.at.duration_since(first.at).as_secs());
             let mut checks = plan.steps().flat_map(|step| &step.ensures);
@@ -96,7 +102,8 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
                 (true, true) => "ready",
                 (true, false) => "ready and in sync",
             };
-            format!("{pod} restarted in {}, {state}", phrase::duration(seconds))
+            let verb = if let Goal::Restart { .. } = plan.goal { "restarted" } else { "moved" };
+            format!("{pod} {verb} in {}, {state}", phrase::duration(seconds))
         }
         Goal::Promote { from: Some(from), to, .. } => {
             let pause = write_pause.map(|pause| format!(": writes paused for at most {:.1} s", pause.as_secs_f64()));
@@ -111,7 +118,6 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
             format!("{pod} migrated{}", down.unwrap_or_default())
         }
         Goal::Promote { .. }
-        | Goal::Exchange { .. }
         | Goal::StepDown { .. }
         | Goal::LeadShards { .. }
         | Goal::ReadPositions

@@ -2,8 +2,8 @@
 
     writer.py postgres|mysql|redis|sentinel ADDRESS
 
-Prints `ready` once every connection has written. At the end, it prints the times of all acknowledged writes and the number of those that
-are missing, as JSON.
+Prints `ready` once every connection has written. At the end, it prints the times of all acknowledged writes, the number of those that
+are missing and of those that failed, and the longest time that one took, as JSON.
 """
 
 import itertools
@@ -100,6 +100,7 @@ def main():
     connect = lambda: {"postgres": postgres, "mysql": mysql, "redis": redis, "sentinel": sentinel}[sys.argv[1]](sys.argv[2])
     retry(connect).reset()
     numbers, acknowledged, ended = itertools.count(), {}, threading.Event()
+    failed, latencies = [], []
     started = threading.Barrier(CONNECTIONS + 1)
 
     def write(index):
@@ -108,10 +109,13 @@ def main():
         time.sleep(PAUSE * index / CONNECTIONS)
         while not ended.wait(PAUSE):
             try:
+                began = time.time()
                 connection = connection or connect()
                 connection.write(number := next(numbers))
                 acknowledged[number] = time.time()
+                latencies.append(acknowledged[number] - began)
             except Exception:  # each driver has errors of its own
+                failed.append(index)
                 connection = None
 
     threads = [threading.Thread(target=write, args=[index], daemon=True) for index in range(CONNECTIONS)]
@@ -126,7 +130,7 @@ def main():
         thread.join()
     lost = len(acknowledged.keys() - retry(connect).numbers())
     # With the end, an outage that lasts until then counts.
-    json.dump({"times": sorted(acknowledged.values()) + [end], "lost": lost}, sys.stdout)
+    json.dump({"times": sorted(acknowledged.values()) + [end], "lost": lost, "failed": len(failed), "longest": max(latencies)}, sys.stdout)
 
 
 if __name__ == "__main__":

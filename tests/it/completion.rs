@@ -70,13 +70,14 @@ fn scripts_are_valid_in_their_shells() {
     }
 }
 
-const ALL: [&str; 17] = [
+const ALL: [&str; 18] = [
     "status",
     "snapshot",
     "scale-down",
     "scale-up",
     "promote",
     "migrate",
+    "drain",
     "resize",
     "rebuild",
     "cleanup",

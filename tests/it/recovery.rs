@@ -384,7 +384,7 @@ async fn a_repair_is_refused_while_the_member_that_a_failover_promoted_could_sta
     assert!(repair(Promote { overrides: Overrides::Given(vec![Allow::UnknownRole]), ..Promote::default() }).is_ok());
 }
 
-/// `migrate --off-node` passes the same overrides to the plans of all StatefulSets.
+/// `drain` passes the same overrides to the plans of all StatefulSets.
 #[tokio::test(start_paused = true)]
 async fn the_overrides_of_a_run_do_not_apply_to_its_undo() {
     let (cluster, command) = (FakeCluster::default(), Command::Copy("db-0"));

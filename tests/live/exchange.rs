@@ -21,7 +21,7 @@ fn by_ordinal(name: &str, class: &str, changes: &[(&str, &str)]) -> String {
 }
 
 /// Every start makes the first member a primary, and each other one its standby.
-fn postgres(class: &str) -> String {
+pub(crate) fn postgres(class: &str) -> String {
     let script = r#"if [ $HOSTNAME = db-0 ]; then rm -f $PGDATA/standby.signal; else touch $PGDATA/standby.signal; fi; exec docker-entrypoint.sh "$@""#;
     let command = format!("command: [bash, -c, '{script}', postgres]\n        args: [-c, shared");
     by_ordinal("postgres", class, &[("args: [-c, shared", &command)])

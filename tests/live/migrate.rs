@@ -195,12 +195,8 @@ fn the_node_of_the_primary_is_emptied(namespace: &Namespace) {
     let writer = Writer::begin(namespace, stays);
     // On a busy machine a member may be not ready for a moment, so the migration is refused.
     let output = eventually("db-0 off its node", || {
-        let result = namespace.stateful(&["migrate", "--off-node", &emptied.name, "--yes"]);
-        if result.stdout.contains(&format!("migrate db-0 {} -> ", emptied.name)) {
-            Ok(result)
-        } else {
-            Err(result.combined())
-        }
+        let result = namespace.stateful(&["drain", &emptied.name, "--for-good", "--yes"]);
+        if result.stdout.contains("db-0 migrated") { Ok(result) } else { Err(result.combined()) }
     });
     assert!(output.combined().contains(&format!("kubectl uncordon {}", emptied.name)), "{output:?}");
     assert_eq!(output.code, 0, "{output:?}");
@@ -218,7 +214,7 @@ fn the_node_of_the_primary_is_emptied(namespace: &Namespace) {
     let acknowledged = writer.end();
     assert_nothing_lost(namespace, &primary, &acknowledged);
     proves(format!(
-        "--off-node migrates every member, the primary after a switchover to {primary}: all {} acknowledged writes exist",
+        "drain --for-good migrates every member, the primary after a switchover to {primary}: all {} acknowledged writes exist",
         acknowledged.len()
     ));
 }

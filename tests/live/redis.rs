@@ -124,7 +124,8 @@ pub(crate) fn switchovers_migration_and_scale_down_of_redis_lose_no_data() {
 
 fn status_is_correct(namespace: &Namespace) {
     let report = namespace.report("redis", &[]);
-    assert_eq!(report["head"]["version"]["value"], "7.0.15", "{}", short(&report));
+    let version = format!("redis_version:{}\r", report["head"]["version"]["value"].as_str().expect("a version"));
+    assert!(redis_cli(namespace, "redis-0", "INFO server").contains(&version), "{}", short(&report));
     assert_eq!(report["head"]["engine"]["title"], "Redis");
     assert_eq!(codes(&report), [] as [&str; 0], "{}", short(&report));
     assert_eq!(row(&report, "redis-1")["safe"]["answer"], "yes", "{}", short(&report));

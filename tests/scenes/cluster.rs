@@ -99,6 +99,8 @@ impl ApiError {
 pub(crate) struct Selection {
     /// Labels with their values; `None` accepts any value.
     pub(crate) labels: Vec<(String, Option<String>)>,
+    /// Labels that must not exist.
+    pub(crate) without: Vec<String>,
     /// Fields as JSON pointers, and their values.
     pub(crate) fields: Vec<(String, String)>,
 }
@@ -112,7 +114,9 @@ impl Selection {
             (None, Some(_)) => false,
         };
         let is = |(path, value): &(String, String)| object.pointer(path).is_some_and(|found| found == value);
-        self.labels.iter().all(has) && self.fields.iter().all(is)
+        self.labels.iter().all(has)
+            && self.without.iter().all(|key| labels.get(key).is_none())
+            && self.fields.iter().all(is)
     }
 }
 

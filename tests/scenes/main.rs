@@ -29,6 +29,7 @@ mod disks;
 mod exec;
 mod fault;
 mod nodes;
+mod poolers;
 mod postgres;
 #[expect(dead_code, reason = "the tests of `it` need more of it")]
 #[path = "../it/support/program.rs"]
@@ -59,6 +60,7 @@ mod credentials;
 mod databases;
 mod debug_log;
 mod deletion;
+mod drain;
 mod elasticsearch;
 mod etcd;
 mod failovers;

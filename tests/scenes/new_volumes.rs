@@ -67,8 +67,8 @@ fn a_smaller_volume_needs_room_for_data_that_was_measured() {
 #[test]
 fn a_node_is_reported_as_free_only_without_members() {
     let scene = with_fast_class();
-    let free = "own/kubectl-stateful migrate --off-node node-1 -A --yes";
-    assert!(scene.shell(free).expect_exit(4).contains("node-1 is not free: it keeps db-0 in shop"));
+    let free = "own/kubectl-stateful drain node-1 --for-good --yes";
+    assert!(scene.shell(free).expect_exit(4).contains("node-1 is not drained: it keeps db-0 in shop"));
     let output = scene.shell(&format!("{free} --allow unknown-role")).expect_exit(0);
     assert!(output.contains("node-1 is free") && output.contains("kubectl uncordon node-1"), "{output:?}");
     scene.forbid("list pods");
@@ -80,7 +80,7 @@ fn a_node_with_the_volume_of_an_unscheduled_member_is_not_free() {
     let scene = postgres();
     scene.patch("nodes/node-3", json!({"spec": {"unschedulable": true}}));
     scene.patch("pods/db-2", json!({"spec": {"nodeName": null}, "status": {"phase": "Pending"}}));
-    let output = scene.run(&["migrate", "--off-node", "node-3", "--yes"]).expect_exit(4);
+    let output = scene.run(&["drain", "node-3", "--for-good", "--yes"]).expect_exit(4);
     assert!(output.contains("is down, and its volume is on node-3"), "{output:?}");
 }
 

@@ -55,6 +55,10 @@ impl ApiRequest {
         let mut selection = Selection::default();
         let terms = |name| self.parameter(name).into_iter().flat_map(|selector| selector.split(','));
         for term in terms("labelSelector") {
+            if let Some(key) = term.strip_prefix('!') {
+                selection.without.push(key.to_owned());
+                continue;
+            }
             if term.contains(['!', '(', ' ']) {
                 return None;
             }

@@ -11,7 +11,7 @@ use crate::scheduler::local_volume;
 const CONFIRMED: [&str; 3] = ["--yes", "--allow", "unknown-role,downtime"];
 
 /// Two databases on node-1, whose volumes any node can use.
-fn two_databases() -> Scene {
+pub(crate) fn two_databases() -> Scene {
     let scene = Scene::in_namespace("shop");
     scene.add_stateful_set("a", "busybox:1.37", 1);
     scene.add_stateful_set("b", "busybox:1.37", 1);
@@ -24,7 +24,7 @@ fn two_databases() -> Scene {
 
 fn kill_at_first_cordon(scene: &Scene) {
     let is_cordoned = |cluster: &Cluster| cluster.find("nodes/node-1").unwrap()["spec"]["unschedulable"] == true;
-    scene.kill_when(&[&["migrate", "--off-node", "node-1"], &CONFIRMED[..]].concat(), is_cordoned);
+    scene.kill_when(&[&["drain", "node-1", "--for-good"], &CONFIRMED[..]].concat(), is_cordoned);
 }
 
 #[test]
@@ -32,14 +32,8 @@ fn resume_moves_the_remaining_members_off_a_node() {
     let scene = two_databases();
     kill_at_first_cordon(&scene);
     let output = scene.run(&[&["resume", "a", "--take-over"], &CONFIRMED[..]].concat()).expect_exit(0);
-    assert!(output.contains("node-1 has no StatefulSet pod"), "{output:?}");
+    assert!(output.contains("node-1 runs no member of namespace shop"), "{output:?}");
     assert_eq!(replaced(&scene), ["a-0", "b-0"]);
-
-    // A member that returns to the node later is not part of that command.
-    scene.patch("pods/b-0", json!({"spec": {"nodeName": "node-1"}}));
-    for set in ["a", "b"] {
-        assert!(scene.run(&[&["resume", set], &CONFIRMED[..]].concat()).expect_exit(0).contains("nothing left to do"));
-    }
 }
 
 #[test]

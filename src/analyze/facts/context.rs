@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::index::Index;
+use super::poolers::{Pooler, poolers};
 use super::reach::Reach;
 use super::route::Routes;
 use super::{PodState, state};
@@ -17,11 +18,15 @@ const MAX_LISTED_ORDINALS: u32 = 10_000;
 /// The StatefulSets of one database; there is at least one.
 pub(crate) struct DatabaseContext<'a> {
     pub(crate) sets: Vec<SetContext<'a>>,
+    pub(crate) poolers: Vec<Pooler<'a>>,
 }
 
 impl<'a> DatabaseContext<'a> {
     pub(crate) fn new(index: &'a Index<'a>, sets: &[&'a Workload]) -> Self {
-        Self { sets: sets.iter().map(|set| SetContext::new(index, set)).collect() }
+        Self {
+            sets: sets.iter().map(|set| SetContext::new(index, set)).collect(),
+            poolers: poolers(index.snapshot(), sets),
+        }
     }
 
     pub(crate) fn first(&self) -> &SetContext<'a> {

@@ -2,17 +2,23 @@
 
 use std::collections::BTreeSet;
 
-use super::context::SetContext;
+use super::context::{DatabaseContext, SetContext};
 use super::leadership::is_leader;
 use super::reach::Reach;
-use super::{Assessment, Head, PdbSummary, Rollout, ServiceSummary, owners, rows};
+use super::{Assessment, Head, PdbSummary, Rollout, ServiceSummary, owners, poolers, rows};
 use crate::analyze::names;
 use crate::model::{
     ClaimPolicy, Known, Member, Pdb, PodManagement, PodName, Recognised, Resource, Role, Sessions, Topology,
     UpdateStrategy,
 };
 
-pub(crate) fn head(context: &SetContext<'_>, recognised: Recognised, topology: &Topology, rollout: Rollout) -> Head {
+pub(crate) fn head(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    recognised: Recognised,
+    topology: &Topology,
+    rollout: Rollout,
+) -> Head {
     let workload = context.workload;
     let (update_strategy, partition, max_unavailable) = describe_update_strategy(&workload.update);
     Head {
@@ -44,6 +50,7 @@ pub(crate) fn head(context: &SetContext<'_>, recognised: Recognised, topology: &
         sync: topology.sync.clone(),
         sessions: sessions(topology),
         service: service_summary(context),
+        poolers: poolers::describe(&database.poolers),
         classes: classes(context),
         pinned_to_nodes: pinned_to_nodes(context),
         pdbs: pdb_summaries(context),

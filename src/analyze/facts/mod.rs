@@ -9,6 +9,7 @@ pub(super) mod index;
 pub(super) mod leadership;
 pub(super) mod members;
 pub(super) mod owners;
+pub mod poolers;
 pub(super) mod reach;
 pub(super) mod revisions;
 pub(super) mod role_reset;
@@ -100,6 +101,10 @@ pub struct Head {
     pub sessions: Known<Sessions>,
     /// The governing Service.
     pub service: ServiceSummary,
+    /// The ways of clients through connection poolers.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(test, schemars(default))]
+    pub poolers: Vec<String>,
     /// The StorageClasses of its volumes.
     pub classes: Vec<String>,
     /// Whether volumes are pinned to a node.

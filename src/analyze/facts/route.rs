@@ -175,7 +175,12 @@ pub(crate) fn is_for_writes(service: &Service) -> bool {
 
 /// Whether the name of a Service says that it is for replicas.
 pub(crate) fn is_named_for_reads(service: &Service) -> bool {
-    has_word(service, &REPLICA_ROLES) || has_word(service, &["ro", "reader", "readonly"])
+    suggests_reads(&service.meta.name)
+}
+
+/// Whether a name has a word that stands for replicas.
+pub(crate) fn suggests_reads(name: &str) -> bool {
+    name.split(['-', '_']).any(|word| REPLICA_ROLES.contains(&word) || ["ro", "reader", "readonly"].contains(&word))
 }
 
 /// Whether the name of one Service suggests writes, and nothing about another one does.

@@ -8,7 +8,7 @@ use super::facts::context::{DatabaseContext, SetContext};
 use super::facts::leadership::ReplicationState;
 use super::{Criteria, names};
 use crate::model::{Code, Finding, Severity, Subject, Topology};
-use database::{empty_primary, replication, responses, scaled_away, writes};
+use database::{empty_primary, poolers, replication, responses, scaled_away, writes};
 use storage::{attachments, claims, orphans, policies, usage, volumes};
 use workload::{nodes, ordinals, pdbs, placement, pods, rollout, services};
 
@@ -53,6 +53,7 @@ pub(super) fn find<'a>(
     responses::find_unqueried(database, recognised, topology, &mut findings);
     empty_primary::find(database, context, engine, topology, &mut findings);
     writes::find(database, context, engine, topology, &mut findings);
+    poolers::find(database, context, topology, &mut findings);
     runs::find(context, topology, &mut findings);
     gaps::find(context, recognised, &mut findings);
     responses::find_idle(context, topology, &mut findings);

@@ -268,6 +268,11 @@
   texts: [forbidden]
   options:
     - get the permission to create pods/exec
+- codes: [probe-failed]
+  texts: [no response within]
+  options:
+    - find the reason in the log of the database => logs {pod} -c {logs} -n {ns} --tail 50
+    - if it is only slow, pass `--probe-timeout 30s`
 - codes: [pod-without-member, member-down, member-not-serving, probe-failed]
   options:
     - find the reason in the log of the database => logs {pod} -c {logs} -n {ns} --tail 50
@@ -313,6 +318,12 @@
 - codes: [persistence-off]
   options:
     - unless the data is only a cache, set `appendonly yes` at runtime first, and then in the configuration
+- codes: [pooler-paused]
+  options:
+    - once its reason is over, run RESUME on the admin console of PgBouncer
+- codes: [pooler-misrouted]
+  options:
+    - point it at a Service that selects the primary => get services -n {ns}
 
 # This program
 

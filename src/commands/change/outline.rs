@@ -2,9 +2,9 @@
 
 use super::{Change, DryRun};
 use crate::failure::Failure;
-use crate::plan::Consent;
+use crate::plan::{Consent, Plan};
 use crate::ui::Written;
-use crate::view::{self, restart::Outline};
+use crate::view::{self, plan::Detail, restart::Outline};
 
 impl Change<'_> {
     /// Shows the actions, and asks for confirmation; `None` in a dry run.
@@ -14,17 +14,29 @@ impl Change<'_> {
         question: &str,
         place: &str,
     ) -> Result<Option<Consent>, Failure> {
-        let draw = |screen: &view::Screen| view::restart::outline(outline, self.args.detail(), screen);
+        let draw = |detail, screen: &view::Screen| view::restart::outline(outline, detail, screen);
+        self.confirm_runs((outline, &outline.plans().collect::<Vec<_>>()), draw, question, place).await
+    }
+
+    /// Shows any outline with these plans, and asks for confirmation; `None` in a dry run.
+    pub(in crate::commands) async fn confirm_runs(
+        &self,
+        (outline, plans): (&impl serde::Serialize, &[&Plan]),
+        draw: impl Fn(Detail, &view::Screen) -> String,
+        question: &str,
+        place: &str,
+    ) -> Result<Option<Consent>, Failure> {
+        let draw = |screen: &view::Screen| draw(self.args.detail(), screen);
         if let Some(dry_run) = self.args.dry_run {
             // The later actions depend on the first.
-            for plan in outline.plans().take(usize::from(dry_run == DryRun::Server)) {
+            if let Some(plan) = plans.first().filter(|_| dry_run == DryRun::Server) {
                 self.validate_on_server(plan).await?;
             }
             return self.print_dry_run(outline, draw, dry_run).map(|()| None);
         }
         self.context.ui.print_stderr(&draw(&self.context.ui.stderr_screen()));
-        let consent = self.ask(question, place)?;
-        let mut words: Vec<_> = outline.plans().flat_map(|plan| plan.confirmations.clone()).collect();
+        let consent = if plans.is_empty() { Consent::Earlier } else { self.ask(question, place)? };
+        let mut words: Vec<_> = plans.iter().flat_map(|plan| plan.confirmations.clone()).collect();
         words.dedup();
         self.confirm_words(consent, place, words.into_iter())?;
         Ok(Some(consent))

@@ -8,8 +8,8 @@ use crate::journal::Journals;
 use crate::model::{Objection, Overrides, PodName, Rule, Snapshot};
 use crate::phrase::kubectl;
 use crate::plan::{
-    Confirmation, Consent, Effect, Goal, JournalEvent, OUTDATED_DATA_LOSS, OnFailure, OnInterruption, Plan, Progress,
-    RequiredReads, Resized, Run, Stage, VolumeChoice, WorkloadRef,
+    Confirmation, Consent, Drain, Effect, Goal, JournalEvent, OUTDATED_DATA_LOSS, OnFailure, OnInterruption, Plan,
+    Progress, RequiredReads, Resized, Run, Stage, VolumeChoice, WorkloadRef,
 };
 use crate::planner;
 use crate::view::{Screen, plan};
@@ -380,6 +380,9 @@ impl Change<'_> {
             let history = kubectl("rollout history statefulset/{} -n {}", &[name, namespace]);
             format!("`rollout --to-revision` returns to an earlier template; `{history}` lists them")
         });
+        let uncordon =
+            |drain: &Drain| format!("`{}` lets its members start again", kubectl("uncordon {}", &[&drain.node]));
+        let back = back.or(run.plan.drain().map(uncordon));
         if !run.is_unfinished() {
             let message = format!("\"{}\" cannot be undone", run.plan.goal);
             return Err(back.into_iter().fold(Failure::refused(message), Failure::hint));

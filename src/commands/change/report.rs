@@ -64,20 +64,20 @@ impl Change<'_> {
 
         let is_brief = has_one_line(plan) && self.args.detail() == plan::Detail::Effect;
         let line = event::line(event, plan, !is_brief);
+        let line = if is_brief { namespace_prefix(plan) + &line } else { line };
         match event {
             Event::Done { .. } if is_brief => {}
-            Event::Done { step, .. } => progress.suspend(|| {
+            Event::Done { step, .. } => {
                 self.context.ui.status(&line);
                 event::service_restored(*step, plan, (self.context.now)()).inspect(|line| self.context.ui.status(line));
-            }),
-            Event::Retrying { .. } => progress.suspend(|| self.context.ui.status(&line)),
+            }
             Event::Started { .. } if self.context.ui.shows_progress() => progress.set(&line),
             Event::Waiting { progress: measured, .. } if self.context.ui.shows_progress() => {
                 progress.set_with(&line, *measured);
             }
             Event::Started { .. } if is_brief => {}
             Event::Waiting { since, .. } if is_brief && *since < BRIEF_WAIT => {}
-            Event::Started { .. } => self.context.ui.status(&line),
+            Event::Started { .. } | Event::Retrying { .. } => self.context.ui.status(&line),
             Event::Waiting { step, why, progress: measured, .. } => {
                 let state = measured.map_or_else(
                     || Reported::Reason(why.clone()),
@@ -98,7 +98,7 @@ impl Change<'_> {
         let text = match self.args.data_format() {
             Some(_) => "{\"event\":\"finished\"}\n".to_owned(),
             None if has_one_line(plan) && !matches!(plan.goal, Goal::Undo { .. }) => {
-                restart::result(run, write_pause_duration(run)) + "\n"
+                format!("{}{}\n", namespace_prefix(plan), restart::result(run, write_pause_duration(run)))
             }
             None => format!(
                 "statefulset/{} in namespace {}: {} done{}{deleted}\n",
@@ -120,7 +120,8 @@ impl Change<'_> {
         let (Written::All | Written::ReaderGone) = self.context.ui.print_wrapped(&text)?;
         let ui = &self.context.ui;
         if self.args.data_format().is_none() {
-            ui.print_stderr(&plan::notes(&plan.notes, &ui.stderr_screen()));
+            let notes = if plan.drain().is_some() { &plan.cleanup_notes } else { &plan.notes };
+            ui.print_stderr(&plan::notes(notes, &ui.stderr_screen()));
             ui.print_stderr(&plan::ways_back(plan, &ui.stderr_screen()));
         }
         Ok(())
@@ -225,7 +226,13 @@ pub(super) fn orphaned_run_failure(stop: &StopReason, run: &Run) -> Failure {
     hints.fold(Failure::new(kind, message), Failure::hint)
 }
 
-/// A rolling restart reports each of its actions in one line.
+/// A rolling restart and a drain report each of their actions in one line.
 fn has_one_line(plan: &Plan) -> bool {
-    plan.rolling().is_some() && plan.goal != Goal::Snapshot
+    (plan.rolling().is_some() || plan.drain().is_some()) && plan.goal != Goal::Snapshot
+}
+
+/// The runs of a drain are in several namespaces.
+fn namespace_prefix(plan: &Plan) -> String {
+    let is_needed = plan.drain().is_some() && !matches!(plan.goal, Goal::Cordon { .. });
+    if is_needed { format!("{}: ", plan.workload.namespace) } else { String::new() }
 }

@@ -15,15 +15,15 @@ use crate::plan::{MigrateOptions, Plan, Sequence, WorkloadRef};
 use crate::planner::Migrate;
 
 /// How long a member that was in the plan may be refused: PDBs and replicas need a moment after the one before.
-pub(super) const SETTLE_TIME: Duration = Duration::from_secs(60);
+pub(in crate::commands) const SETTLE_TIME: Duration = Duration::from_secs(60);
 
 /// The settings that all migrations of a command share.
 pub(in crate::commands) struct Migrations<'a> {
-    pub(super) change: Change<'a>,
+    pub(in crate::commands) change: Change<'a>,
     /// Without the StatefulSet: see [`Self::input`].
-    pub(super) input: PlanInput,
-    pub(super) criteria: Criteria,
-    pub(super) request: Migrate,
+    pub(in crate::commands) input: PlanInput,
+    pub(in crate::commands) criteria: Criteria,
+    pub(in crate::commands) request: Migrate,
 }
 
 impl<'a> Migrations<'a> {
@@ -44,13 +44,13 @@ impl<'a> Migrations<'a> {
         }
     }
 
-    pub(super) fn options(&self) -> MigrateOptions {
+    pub(in crate::commands) fn options(&self) -> MigrateOptions {
         let Migrate { to, strategy, volume, copy, .. } = self.request.clone();
         let Change { unverified, snapshot, .. } = self.change;
         MigrateOptions { to, strategy, volume, copy, engine: self.criteria.engine.clone(), unverified, snapshot }
     }
 
-    pub(super) fn input(&self, set: &Workload) -> PlanInput {
+    pub(in crate::commands) fn input(&self, set: &Workload) -> PlanInput {
         PlanInput {
             name: set.name(),
             namespace: Some(set.meta.namespace.clone()),
@@ -59,11 +59,11 @@ impl<'a> Migrations<'a> {
         }
     }
 
-    pub(super) fn member<'m>(&'m self, input: &'m PlanInput, pod: &'m PodName) -> Member<'m> {
+    pub(in crate::commands) fn member<'m>(&'m self, input: &'m PlanInput, pod: &'m PodName) -> Member<'m> {
         Member { change: &self.change, input, criteria: &self.criteria, pod, request: &self.request }
     }
 
-    pub(super) async fn journals(&self, set: &Workload) -> Journals<'a> {
+    pub(in crate::commands) async fn journals(&self, set: &Workload) -> Journals<'a> {
         let Change { context, cluster, args, .. } = self.change;
         context.journals(cluster, WorkloadRef::of(set), &args.journal_args).await
     }

@@ -3,7 +3,6 @@
 
 mod member;
 mod migrations;
-mod node;
 
 use std::time::Duration;
 
@@ -20,7 +19,7 @@ use crate::model::{NodeName, PodName, WorkloadName, parse_ordinal};
 use crate::plan::{CopyOptions, RestartKind, StorageChange};
 use crate::planner::{Migrate, Strategy};
 pub(super) use member::Member;
-pub(super) use migrations::Migrations;
+pub(super) use migrations::{Migrations, SETTLE_TIME};
 
 /// Arguments of `migrate`.
 #[derive(Clone, Debug, clap::Args)]
@@ -31,20 +30,17 @@ pub(super) use migrations::Migrations;
   # Copy all members of db to smaller volumes of another class
   kubectl stateful migrate db --storage-class fast --size 50Gi
 
-  # Move the StatefulSet pods of all namespaces off node-3
-  kubectl stateful migrate --off-node node-3 -A")]
+  # Show the plan for moving db-2 to node-4
+  kubectl stateful migrate db-2 --to node-4 --dry-run")]
 pub struct Args {
     /// Member to migrate: name of its pod, or NAME/ORDINAL; with --storage-class or --size also a StatefulSet
-    #[arg(value_name = "POD|NAME/ORDINAL", required_unless_present = "off_node", conflicts_with = "off_node")]
-    member: Option<String>,
-    /// Migrate all StatefulSet pods on this node, one after another; with -A those of all namespaces
-    #[arg(long, alias = "from-node", value_name = "NODE")]
-    off_node: Option<String>,
+    #[arg(value_name = "POD|NAME/ORDINAL")]
+    member: String,
     /// StorageClass of the new volumes; the member stays on its node unless --to is given
-    #[arg(long, value_name = "CLASS", conflicts_with_all = ["off_node", "strategy"])]
+    #[arg(long, value_name = "CLASS", conflicts_with = "strategy")]
     storage_class: Option<String>,
     /// Size of the new volumes, for example 50Gi; the data may fill 75% of a smaller one
-    #[arg(long, value_name = "SIZE", value_parser = parse_volume_size, conflicts_with_all = ["off_node", "strategy"])]
+    #[arg(long, value_name = "SIZE", value_parser = parse_volume_size, conflicts_with = "strategy")]
     size: Option<u64>,
     #[command(flatten)]
     template: TemplateArgs,
@@ -55,6 +51,17 @@ pub struct Args {
     /// How to move the volumes
     #[arg(long, value_enum, value_name = "auto|reattach|copy|rebuild", default_value = "auto")]
     strategy: Strategy,
+    #[command(flatten)]
+    copy: CopyArgs,
+    #[command(flatten)]
+    allow: super::AllowArgs,
+    #[command(flatten)]
+    plan: PlanArgs,
+}
+
+/// The flags for copying volumes.
+#[derive(Clone, Debug, clap::Args)]
+pub(super) struct CopyArgs {
     /// Maximum time from the eviction until a member with copied volumes is scheduled on its new node; a migration that would take longer
     /// is not started, or is undone
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
@@ -71,10 +78,18 @@ pub struct Args {
     /// How much of the copy to verify while the member is down
     #[arg(long, value_enum, value_name = "incremental|full", default_value = "incremental")]
     verify: Verify,
-    #[command(flatten)]
-    allow: super::AllowArgs,
-    #[command(flatten)]
-    plan: PlanArgs,
+}
+
+impl CopyArgs {
+    pub(super) fn options(&self) -> CopyOptions {
+        CopyOptions {
+            max_downtime_seconds: self.max_downtime.as_secs().max(1),
+            evict_timeout: self.evict_timeout.map(to_timeout),
+            image: self.helper_image.clone(),
+            bytes_per_second: self.bwlimit.map(|size| size.0),
+            verify_all: self.verify == Verify::Full,
+        }
+    }
 }
 
 /// How much of the copy is verified while the member is down.
@@ -99,12 +114,8 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         request: args.request(),
     };
     let interrupt = &Interrupt::default();
-    let Some(word) = &args.member else {
-        let node = parse_node(args.off_node.as_deref().unwrap_or_default());
-        return Box::pin(migrations.evacuate(&node, context.namespaces.scope(cluster), interrupt)).await;
-    };
     let changes_volumes = args.size.is_some() || args.storage_class.is_some();
-    let (name, pod) = find_target(word, changes_volumes, context, cluster).await?;
+    let (name, pod) = find_target(&args.member, changes_volumes, context, cluster).await?;
     let workload = find_workload(&name, context, cluster).await?;
     let storage =
         changes_volumes.then(|| args.template.change(&workload, args.size, args.storage_class.clone())).transpose()?;
@@ -125,13 +136,7 @@ impl Args {
             strategy: self.strategy,
             overrides: self.allow.overrides(),
             interactive: !self.plan.change.skips_confirmation(),
-            copy: CopyOptions {
-                max_downtime_seconds: self.max_downtime.as_secs().max(1),
-                evict_timeout: self.evict_timeout.map(to_timeout),
-                image: self.helper_image.clone(),
-                bytes_per_second: self.bwlimit.map(|size| size.0),
-                verify_all: self.verify == Verify::Full,
-            },
+            copy: self.copy.options(),
             ..Migrate::default()
         }
     }

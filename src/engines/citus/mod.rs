@@ -126,6 +126,7 @@ pub(super) const ENGINE: Engine = Engine {
     // The coordinator and each worker have a primary of their own.
     spans_statefulsets: false,
     is_verified: true,
+    has_postgres_poolers: true,
     recognition: &Characteristics,
     probes,
     read,

@@ -81,8 +81,13 @@ fn find_primary<'s>(
         let pod = answers.pods.iter().find(|pod| pod.meta.uid == server.pod.uid)?;
         Some((server, Answer::read(answers.outputs, pod).ok().filter(|answer| answer.hello.is_writable_primary)?))
     };
-    let (server, answer) =
-        servers.iter().find_map(read).ok_or_else(|| Rule::NoPrimary.transient("no primary responds"))?;
+    let none = || {
+        let objection = Rule::NoPrimary.transient("no primary responds").limit("the primary fills the new volume");
+        objection.hint(
+            "an election takes seconds, also when a member with a higher priority takes over: run the command again",
+        )
+    };
+    let (server, answer) = servers.iter().find_map(read).ok_or_else(none)?;
     if answer.hello.set_name.is_none() {
         let measured = format!("{} is a standalone server", server.pod.name);
         return Err(Rule::Unsupported.permanent(measured).limit("only a replica set can fill another member"));

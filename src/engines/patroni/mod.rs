@@ -33,6 +33,7 @@ pub(super) const ENGINE: Engine = Engine {
     name: "patroni",
     title: "Patroni, PostgreSQL",
     is_verified: true,
+    has_postgres_poolers: true,
     recognition: &Characteristics,
     probes: |_, _, container| vec![postgres::probe(container), rest::probe(container)],
     read,

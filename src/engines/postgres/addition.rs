@@ -85,7 +85,12 @@ fn clone(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Result<Reb
         .find(|(volume, path)| *volume == template.name && directory.starts_with(path))
         .ok_or("its data directory is unknown")?;
 
-    let uses_slot = server.settings.primary_slot_name.as_ref().is_some_and(|slot| !slot.is_empty());
+    // repmgr gives each of its standbys a slot by its own name.
+    let uses_slot = server
+        .settings
+        .primary_slot_name
+        .as_ref()
+        .is_some_and(|slot| !slot.is_empty() && !slot.starts_with("repmgr_slot_"));
     let current = topology.member(name).and_then(|member| member.slot.clone());
     let slot = current.or_else(|| uses_slot.then(|| slot_name(name))).unwrap_or_default();
     let found = topology.slots.iter().find(|one| one.pod == primary.name() && one.name == slot);

@@ -6,6 +6,8 @@
 mod addition;
 mod findings;
 mod operations;
+pub mod pgbouncer;
+pub mod pgpool;
 mod promotion;
 mod recognise;
 mod removal;
@@ -34,6 +36,7 @@ pub(super) const ENGINE: Engine = Engine {
     name: "postgres",
     title: "PostgreSQL",
     is_verified: true,
+    has_postgres_poolers: true,
     recognition: &Characteristics,
     probes: |_, _, container| vec![probe(container)],
     read,

@@ -5,7 +5,7 @@ use crate::plan::{Check, Effect, Goal, Plan, RequiredReads, SafeTo};
 use crate::planner::promote::{self, failover};
 use crate::planner::scale::objections::{check_data_kept, scale_down_objections};
 use crate::planner::scale::{down, up};
-use crate::planner::{Situation, migrate, restart};
+use crate::planner::{Situation, drain, migrate, restart};
 
 pub(super) fn describe(to: &SafeTo) -> String {
     match to {
@@ -16,6 +16,7 @@ pub(super) fn describe(to: &SafeTo) -> String {
         SafeTo::Move { pod, to: Some(node) } => format!("{pod} is safe to migrate to {node}"),
         SafeTo::Move { pod, to: None } => format!("{pod} is safe to migrate to another node"),
         SafeTo::Empty(pod) => format!("other members have all data of {pod}"),
+        SafeTo::Evict { pod, .. } => format!("{} is safe to stop", pod.name),
         SafeTo::Restart { pod, .. } => format!("{} is safe to restart", pod.name),
     }
 }
@@ -24,7 +25,7 @@ pub(super) fn reads(to: &SafeTo) -> RequiredReads {
     let everything = RequiredReads { everything: true, ..RequiredReads::default() };
     match to {
         SafeTo::Remove(_) | SafeTo::Add { .. } => RequiredReads { usage: true, ..everything },
-        SafeTo::Promote(_) | SafeTo::Restart { .. } => everything,
+        SafeTo::Promote(_) | SafeTo::Evict { .. } | SafeTo::Restart { .. } => everything,
         SafeTo::ContinuePromotion(_) | SafeTo::Lose { .. } => RequiredReads { data_loss: true, ..everything },
         // The decision to start a member elsewhere depends on the state of its node and its attachments.
         SafeTo::Move { .. } => RequiredReads { attachments: true, usage: true, ..everything },
@@ -41,6 +42,7 @@ pub(super) fn judge(situation: &Situation<'_>, plan: &Plan, to: &SafeTo) -> Verd
         SafeTo::ContinuePromotion(pod) => promote::new_risks(situation, pod, plan),
         SafeTo::Move { pod, to } => migrate::recheck(situation, pod, to.as_ref(), plan),
         SafeTo::Empty(pod) => Vec::from_iter(migrate::check_other_copies(situation, pod)),
+        SafeTo::Evict { pod, state } => drain::recheck(situation, plan, pod, *state),
         SafeTo::Restart { pod, state } => {
             let Some(rolling) = plan.rolling().cloned() else {
                 return Verdict::broken("the plan is not part of a restart");

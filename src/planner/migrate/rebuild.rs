@@ -114,8 +114,8 @@ fn check_own_data(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Opti
     let (name, topology) = (&member.row.pod, &situation.topology);
     let is_replicating = topology.member(name).is_some_and(|one| one.receiving == Some(Known::Value(true)));
     let is_older = |one: &&MemberVolume<'_>| match one.volume.phase_since.filter(|_| one.volume.is_fenced()) {
-        // One peer with older volumes has filled the others.
-        Some(fenced) if topology.is_peer_cluster() => {
+        // Members that elect choose one with older volumes, which has filled the others.
+        Some(fenced) if topology.is_peer_cluster() || situation.recovery().is_some() => {
             source_claims(situation, name).all(|source| source.meta.created > Some(fenced))
         }
         Some(fenced) => source_claims(situation, name).any(|source| source.meta.created > Some(fenced)),

@@ -2,10 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use crate::analyze::facts::poolers::PROXIES;
 use crate::analyze::facts::route::{Route, address_list, future_pod, gives_names, is_in_selector};
 use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, selects_labels};
 use crate::engine::MemberServer;
-use crate::model::{AddressList, Known, Meta, Objection, Pod, PodName, Resource, Rule, Service, Snapshot, Verdict};
+use crate::model::{
+    AddressList, Answer, Known, Meta, Objection, POOLER_PROBE, Pod, PodName, ProbeOutput, Resource, Rule, Service,
+    Snapshot, Verdict,
+};
 use crate::phrase::kubectl;
 use crate::plan::{
     AppliedWhen, Check, Effect, EndpointTarget, Goal, ObjectRef, Plan, PodIs, RouteIs, Step, Timeout, Undo, When,
@@ -14,12 +18,6 @@ use crate::planner::{Situation, gitops};
 
 /// Timeout for a change of a label or selector, which is one request.
 const REQUEST_TIMEOUT: Timeout = Timeout::seconds(30);
-
-/// Words in the name of a Service that suggest a connection pooler.
-const POOLERS: &[&str] =
-    &["pgbouncer", "pooler", "pgpool", "pgcat", "odyssey", "proxysql", "haproxy", "maxscale", "router", "twemproxy"];
-
-const RELEASE_LABEL: &str = "app.kubernetes.io/instance";
 
 const CLIENTS_FOLLOW: &str = "clients must reach the new primary";
 
@@ -149,7 +147,7 @@ pub(in crate::planner) fn plan_routing(
     }
     let unchanged = selectorless.iter().filter(|service| !redirected.contains(&service.meta.name.as_str()));
     clients.notes.extend(unchanged.map(|service| selectorless_note(situation.snapshot, service, from)));
-    clients.notes.extend(manifest_notes(&services, &clients.steps).chain(pooler_notes(&services)));
+    clients.notes.extend(manifest_notes(&services, &clients.steps).chain(pooler_notes(situation.snapshot, &services)));
     clients
 }
 
@@ -323,25 +321,20 @@ fn manifest_notes(services: &[&Service], steps: &[Step]) -> impl Iterator<Item =
     })
 }
 
-/// The Service of a proxy in the same release as the database.
-pub(super) fn proxy(situation: &Situation<'_>) -> Option<String> {
-    let release =
-        situation.workload.meta.labels.get(RELEASE_LABEL).or(situation.workload.template.labels.get(RELEASE_LABEL));
-    let is_own = |service: &&Service| {
-        let is_related = release.map_or(service.meta.name.starts_with(&situation.workload.meta.name), |name| {
-            service.selector.get(RELEASE_LABEL) == Some(name)
-        });
-        service.meta.namespace == *situation.namespace()
-            && is_related
-            && service.meta.name.rsplit('-').next().is_some_and(|word| POOLERS.contains(&word))
+/// Notes on Services whose name suggests a connection pooler that was not queried.
+fn pooler_notes(snapshot: &Snapshot, services: &[&Service]) -> impl Iterator<Item = String> {
+    let has_answered = |output: &&ProbeOutput| {
+        output.id == POOLER_PROBE && matches!(output.answer, Answer::Ended { exit_code: 0, .. })
     };
-    situation.snapshot.services.iter().find(is_own).map(|service| service.meta.name.clone())
-}
-
-/// Notes on Services whose name suggests a connection pooler.
-fn pooler_notes(services: &[&Service]) -> impl Iterator<Item = String> {
-    let names = services.iter().map(|service| service.meta.name.as_str());
-    let poolers: BTreeSet<&str> = names.filter(|name| name.split('-').any(|word| POOLERS.contains(&word))).collect();
+    let known: Vec<&Pod> = snapshot
+        .probes
+        .iter()
+        .filter(has_answered)
+        .filter_map(|output| *snapshot.pod(&output.pod_uid).value()?)
+        .collect();
+    let others = services.iter().filter(|service| !known.iter().any(|pod| selects_labels(service, &pod.meta.labels)));
+    let names = others.map(|service| service.meta.name.as_str());
+    let poolers: BTreeSet<&str> = names.filter(|name| name.split('-').any(|word| PROXIES.contains(&word))).collect();
     poolers
         .into_iter()
         .map(|name| format!("service/{name} looks like a connection pooler: it may keep sessions to the old primary"))

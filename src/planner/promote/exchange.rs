@@ -31,6 +31,7 @@ pub(super) fn why_primary_stays(
     let pod = super::clients::pod_or_template(situation, primary);
     reasons
         .extend(situation.routes.to(primary).value().into_iter().flat_map(|route| check_route(situation, route, &pod)));
+    reasons.extend(crate::planner::pooler::check_follow(situation, primary));
     // A template that sets roles has not chosen a primary with a later ordinal.
     let set = situation.set_of(primary.as_str());
     if *primary == set.pod_name(set.first_ordinal) {

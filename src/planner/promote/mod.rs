@@ -15,7 +15,8 @@ use jiff::Timestamp;
 pub use self::repair::repair;
 pub(super) use self::role_reset::{declare_hint, start_script};
 pub use self::transfer::{has_shard_leaders, is_step_down, lead_shards, transfer};
-use super::{Refusal, Situation};
+use super::{Refusal, Situation, pooler};
+use crate::analyze::facts::poolers::proxy;
 use crate::analyze::facts::{PodState, Rollout, Row};
 use crate::engine::{
     AcceptedLoss, FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, Redirect, SwitchoverPath,
@@ -330,7 +331,7 @@ fn promotion_request<'a>(
             .and_then(|seconds| replace_pod(situation, &from, *seconds, request.replaces_pod)),
         restart_backoff,
         verify_host: None,
-        proxy: clients::proxy(situation),
+        proxy: proxy(&situation.snapshot.services, situation.workload).map(str::to_owned),
     })
 }
 
@@ -639,7 +640,9 @@ fn assemble_plan(
             phases::failover(situation, (failed, &rejoining), parts, max_loss, measurement)
         }
     };
-    let mut plan = phases::keeping_source(plan.with_phases(phases)).with_step_timeout(request.step_timeout);
+    let plan = phases::keeping_source(plan.with_phases(phases));
+    let plan = if failed.is_none() { pooler::around_switchover(situation, &from, plan) } else { plan };
+    let mut plan = plan.with_step_timeout(request.step_timeout);
     if let Some(first) = plan.steps_mut().next() {
         first.requires.push(Check::Safe(SafeTo::Promote(to.clone())));
     }

@@ -11,7 +11,7 @@ use crate::plan::{
     RunId, SafeTo, SetHas, Step, Timeout, Undo, When,
 };
 use crate::planner::promote::member_server;
-use crate::planner::{Situation, checks};
+use crate::planner::{Situation, checks, pooler};
 
 /// The timeout for a new pod to become ready and catch up, in seconds.
 const START_SECONDS: u64 = 600;
@@ -27,7 +27,7 @@ fn drain(situation: &Situation<'_>, row: &Row) -> Option<Step> {
 }
 
 /// The engine's steps around the restart. A member that is not ready needs none: the cluster works without it already.
-pub(super) fn maintenance(situation: &Situation<'_>, row: &Row) -> Maintenance {
+pub(in crate::planner) fn maintenance(situation: &Situation<'_>, row: &Row) -> Maintenance {
     if row.state != PodState::Ready {
         return Maintenance::default();
     }
@@ -44,8 +44,33 @@ pub(super) fn plan(
     (id, now): (RunId, Timestamp),
 ) -> Option<Plan> {
     let row = situation.database.rows.iter().find(|row| row.pod == *member)?;
+    let is_awaited = !needs_other_repairs(situation, restart, row);
+    let replacement = Replacement { as_primary, is_awaited, safe_to: |pod, state| SafeTo::Restart { pod, state } };
+    replace(situation, row, &replacement, situation.plan(id, now, Goal::Restart { pod: member.clone() }, Vec::new()))
+}
+
+/// How the pod of a member is replaced.
+pub(in crate::planner) struct Replacement {
+    /// Whether the member is the primary then.
+    pub(in crate::planner) as_primary: bool,
+    /// Whether the plan waits until the member is back.
+    pub(in crate::planner) is_awaited: bool,
+    /// The check before the member goes down.
+    pub(in crate::planner) safe_to: fn(ObjectRef, PlannedState) -> SafeTo,
+}
+
+/// Adds the steps that replace the pod of a member to an empty plan; `None` if it has no pod.
+pub(in crate::planner) fn replace(
+    situation: &Situation<'_>,
+    row: &Row,
+    &Replacement { as_primary, is_awaited, safe_to }: &Replacement,
+    plan: Plan,
+) -> Option<Plan> {
+    let member = &row.pod;
     let pod = ObjectRef::of(&situation.pod(member)?.meta);
-    let Maintenance { objections: _, before: mut steps, rejoined_when, mut after } = maintenance(situation, row);
+    // Nothing would revert the engine's settings for a member that stays down.
+    let Maintenance { objections: _, before: mut steps, rejoined_when, mut after } =
+        if is_awaited { maintenance(situation, row) } else { Maintenance::default() };
     for step in &mut steps {
         // The member may never return, and the undo must not block its repair.
         if let Undo::Reverse(reversal) = &mut step.undo {
@@ -55,7 +80,7 @@ pub(super) fn plan(
     steps.extend(drain(situation, row).filter(|_| !as_primary));
     let requires = |state| {
         let state = if as_primary { PlannedState::Primary } else { state };
-        let safe = Check::Safe(SafeTo::Restart { pod: pod.clone(), state });
+        let safe = Check::Safe(safe_to(pod.clone(), state));
         [Check::Set(SetHas::Replicas(situation.workload.replicas)), safe]
     };
     if let Some(first) = steps.first_mut() {
@@ -65,7 +90,7 @@ pub(super) fn plan(
     delete.requires.extend(requires(if steps.is_empty() { PlannedState::Replica } else { PlannedState::Drained }));
     steps.push(delete);
     let is_back = [Check::Pod(pod.clone(), PodIs::Replaced), Check::Member(member.clone(), MemberIs::Rejoined)];
-    let (description, mut ensures) = if needs_other_repairs(situation, restart, row) {
+    let (description, mut ensures) = if !is_awaited {
         (format!("wait for pod/{member} to be deleted"), vec![Check::Pod(pod, PodIs::Deleted)])
     } else if let Some(last) = after.last_mut() {
         // The pod may become ready only after the engine's steps.
@@ -75,6 +100,7 @@ pub(super) fn plan(
         (format!("wait for {member} to be ready and in sync"), is_back.to_vec())
     };
     ensures.extend(rejoined_when);
+    let as_primary = as_primary && is_awaited;
     // Clients cannot follow if something else has promoted another member meanwhile.
     ensures.extend(
         (as_primary && situation.topology.has_manual_roles() && row.role == Known::Value(Role::Primary))
@@ -89,9 +115,9 @@ pub(super) fn plan(
     let timeout = Timeout::seconds(situation.pod_stop_seconds() + START_SECONDS);
     steps.push(Step { ensures, ..Step::idempotent(Effect::Wait { description }, undo, timeout) });
     steps.extend(after);
-    steps.extend(situation.manager_cleanup(true));
-    let plan = situation.plan(id, now, Goal::Restart { pod: member.clone() }, Vec::new());
-    Some(plan.with_phases([Phase { on_failure: OnFailure::Close, ..Phase::of(steps) }]))
+    steps.extend(situation.manager_cleanup(true).into_iter().filter(|_| is_awaited));
+    let plan = plan.with_phases([Phase { on_failure: OnFailure::Close, ..Phase::of(steps) }]);
+    Some(if as_primary { pooler::around_restart(situation, member, plan) } else { plan })
 }
 
 /// A PDB protects only ready pods, but refuses to evict the others too while it is violated.

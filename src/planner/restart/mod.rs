@@ -2,7 +2,7 @@
 //!
 //! Each action is a run of its own. The next one is chosen from the state after it, because roles may change meanwhile.
 
-mod member;
+pub(super) mod member;
 mod rollout;
 mod safety;
 
@@ -20,7 +20,7 @@ use crate::model::{
 };
 use crate::plan::{ObjectRef, Plan, RestartKind, Revert, RollingRestart, RunId};
 pub(super) use rollout::hold_step;
-pub(super) use safety::recheck;
+pub(super) use safety::{check_stop, recheck};
 
 /// A rolling restart, with the overrides that apply to each of its runs.
 #[derive(Clone, Debug)]
@@ -310,7 +310,7 @@ fn check_operator(situation: &Situation<'_>, restart: &Restart) -> Option<Object
 }
 
 /// Whether a member accepts the writes of its database or its shard, or passes them on to the other members.
-fn is_primary(situation: &Situation<'_>, row: &Row) -> bool {
+pub(super) fn is_primary(situation: &Situation<'_>, row: &Row) -> bool {
     match row.role {
         Known::Value(Role::Primary | Role::StandbyLeader) => true,
         Known::Value(Role::Peer) => replicas_of(situation, row).next().is_some(),
@@ -319,7 +319,7 @@ fn is_primary(situation: &Situation<'_>, row: &Row) -> bool {
 }
 
 /// The members that could replace a primary.
-fn replicas_of<'s>(situation: &'s Situation<'_>, primary: &'s Row) -> impl Iterator<Item = &'s Row> {
+pub(super) fn replicas_of<'s>(situation: &'s Situation<'_>, primary: &'s Row) -> impl Iterator<Item = &'s Row> {
     let others = situation.database.rows.iter().filter(|row| row.wanted && row.pod != primary.pod);
     others.filter(|row| {
         primary.role == Known::Value(Role::Primary)

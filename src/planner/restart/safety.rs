@@ -108,7 +108,17 @@ fn check_available(situation: &Situation<'_>, set: &Workload) -> Option<Objectio
 
 /// The reasons against stopping a member. `is_demoted_first` leaves out those that apply only to a primary.
 pub(super) fn check_member(situation: &Situation<'_>, row: &Row, is_demoted_first: bool) -> Vec<Objection> {
-    let mut found = may_stop(situation, row, Disruption::Restart, is_demoted_first);
+    check_stop(situation, row, Disruption::Restart, is_demoted_first)
+}
+
+/// Like [`check_member`], whatever follows the stop.
+pub(in crate::planner) fn check_stop(
+    situation: &Situation<'_>,
+    row: &Row,
+    how: Disruption,
+    is_demoted_first: bool,
+) -> Vec<Objection> {
+    let mut found = may_stop(situation, row, how, is_demoted_first);
     found.extend(member::maintenance(situation, row).objections);
     if row.state != PodState::Ready && row.role.value().is_none() {
         found.extend(check_unresponsive(situation, row));

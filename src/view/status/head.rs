@@ -29,6 +29,7 @@ pub(super) fn write_headline(out: &mut String, report: &Report, screen: &Screen)
 
 pub(super) fn write_details(out: &mut String, report: &Report, sets: &[Report], screen: &Screen) {
     let mut lines = vec![("engine", describe_engine(report)), ("commits", commits(&report.head))];
+    lines.extend(std::iter::once("clients").chain(std::iter::repeat("")).zip(report.head.poolers.clone()));
     if let Some(database) = &report.head.database {
         let names: Vec<&str> = sets.iter().map(|set| set.head.name.as_str()).collect();
         lines.push(("members", format!("in StatefulSets {} ({})", phrase::list(&names), database.grouped_by)));

@@ -314,6 +314,7 @@ fn recognised(engine: &str, title: &str, by: &str) -> Recognised {
 /// The head of a healthy StatefulSet with 3 replicas.
 pub(crate) fn head(name: &str, verdict: &str) -> Head {
     Head {
+        poolers: Vec::new(),
         namespace: "shop".into(),
         name: name.into(),
         uid: "6f0c1d9e".into(),

@@ -19,6 +19,8 @@ struct Variant {
     objects: BTreeMap<String, Value>,
     #[serde(default)]
     answers: BTreeMap<String, String>,
+    #[serde(default)]
+    probes: Vec<Value>,
 }
 
 impl Variant {
@@ -32,6 +34,7 @@ impl Variant {
                 self.answers.iter().for_each(|(old, new)| *answer = answer.replace(old, new));
             }
         }
+        items[0]["probes"].as_array_mut().unwrap().extend(self.probes.clone());
         for (object, patch) in &self.objects {
             let (kind, name) = object.split_once('/').unwrap();
             let is_object = |item: &Value| item["kind"] == kind && item["metadata"]["name"] == name;

@@ -3,6 +3,7 @@
 #   case     its name; by default healthy-postgres
 #   objects  a merge patch for each KIND/NAME; null deletes the object, and a missing one is created
 #   answers  replacements in the output of all probes
+#   probes   further answers
 
 node-pressure:
   objects:
@@ -159,3 +160,14 @@ sentinel-stale:
     Pod/cache-redis-master-0: null
   answers:
     "== sentinels mymaster\n": "== sentinels mymaster\nname\nold\nip\n10.9.0.1\nport\n26379\nflags\ns_down,sentinel\n"
+pooler-paused:
+  objects: &pooler
+    Pod/pool: {metadata: {namespace: shop, uid: pool}, spec: {containers: [{name: pgbouncer}]}}
+  probes:
+  - {namespace: shop, pod: pool, podUid: pool, id: pgbouncer,
+    answer: {ended: {exitCode: 0, stderr: "", stdout: "== databases\nname\thost\tpaused\nshop\tdb-0.db\t1\n"}}}
+pooler-misrouted:
+  objects: *pooler
+  probes:
+  - {namespace: shop, pod: pool, podUid: pool, id: pgbouncer,
+    answer: {ended: {exitCode: 0, stderr: "", stdout: "== databases\nname\thost\tpaused\nshop\tdb-1.db\t0\n"}}}

@@ -1,6 +1,7 @@
 //! Findings about what the members report: roles, replication, membership.
 
 pub(crate) mod empty_primary;
+pub(crate) mod poolers;
 pub(crate) mod replication;
 pub(crate) mod responses;
 pub(crate) mod scaled_away;

@@ -107,7 +107,9 @@ impl World {
             Effect::DeleteHelperPod { .. } => (self.helper, self.mounted_claim) = (None, None),
             Effect::Relocate { stage, relocation } => self.relocate(*stage, relocation, process)?,
             Effect::Wait { .. } => {}
-            Effect::Rebind(_) => unreachable!("only the live tests exchange volumes"),
+            Effect::Rebind(_) | Effect::Poolers { .. } => {
+                unreachable!("only the live tests exchange volumes, and have poolers")
+            }
             Effect::HoldRollout { .. }
             | Effect::SetTemplate { .. }
             | Effect::Resize(_)

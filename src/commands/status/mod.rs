@@ -1,5 +1,7 @@
 //! `status`: shows StatefulSets, what is wrong with them, and which pods are safe to stop.
 
+mod wait;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -7,23 +9,27 @@ use clap::ValueEnum;
 
 use super::Context;
 use super::engine_args::ProbeArgs;
+use super::migrate::parse_node;
 use super::namespace_args::parse_names;
 use super::plan_input::no_controller;
 use crate::analyze::report::Report;
 use crate::analyze::{
     Analysis, Criteria, DEFAULT_MAX_LAG_BYTES, group_by_links, group_by_objects, pods_only_operator_hints,
 };
-use crate::cluster::{Cluster, ClusterError, Scope};
+use crate::cluster::{Cluster, ClusterError, Scope, parse_duration};
 use crate::collect::{
     Collected, Diagnostics, Keep, ReadRequest, not_found_message, probe_members, read_cluster, read_diagnostics,
+    select_on_node,
 };
 use crate::failure::{Failure, FailureKind};
 use crate::journal;
-use crate::model::{Gap, Resource, Snapshot, VolumeUsage};
+use crate::model::{Gap, NodeName, Overrides, Resource, Snapshot, VolumeUsage, Workload};
+use crate::planner::Situation;
+use crate::planner::drain::{Drain, departures};
 use crate::ui::Written;
 use crate::view::list::{self, Line, Namespaces};
 use crate::view::{Layout, Screen, Width, json, status};
-use crate::{advise, archive};
+use crate::{advise, archive, view};
 
 /// The pause between two updates of `--watch`.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
@@ -37,8 +43,8 @@ const WATCH_STALE_AFTER: Duration = Duration::from_secs(5);
   # Show the members of one database, what is wrong, and what to do
   kubectl stateful status db -n shop
 
-  # Exit with code 8 if any database of the cluster is not well
-  kubectl stateful status -A --check
+  # Wait until all databases of the cluster are healthy
+  kubectl stateful status -A --wait
 
   # Show a saved snapshot, without a cluster
   kubectl stateful status db --from db.json")]
@@ -50,6 +56,9 @@ pub struct Args {
     /// Label selector for StatefulSets, for example a=b,c!=d
     #[arg(long, short = 'l', value_name = "SELECTOR", conflicts_with = "from")]
     selector: Option<String>,
+    /// Show the members on this node in all namespaces, unless -n is given, and what `drain` would do with each
+    #[arg(long, value_name = "NODE", conflicts_with = "names")]
+    node: Option<String>,
     /// Read a file or directory instead of a cluster: a snapshot, or output of kubectl -o yaml|json; - is standard input
     #[arg(long, value_name = "FILE|DIR|-", value_hint = clap::ValueHint::AnyPath,
           value_parser = clap::builder::NonEmptyStringValueParser::new())]
@@ -71,6 +80,12 @@ pub struct Args {
     /// Exit with code 8 unless something is selected, and all of it was examined and is well; implies --probe
     #[arg(long)]
     check: bool,
+    /// Wait until all members are ready and in sync, and print each change on the way
+    #[arg(long, conflicts_with_all = ["from", "watch", "output", "no_probe", "check"])]
+    wait: bool,
+    /// Time after which --wait ends with exit code 8
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_duration, requires = "wait")]
+    timeout: Duration,
     /// Print only the rows of the table
     #[arg(long)]
     no_headers: bool,
@@ -110,7 +125,7 @@ pub(super) fn parse_size(text: &str) -> Result<Size, String> {
 /// # Errors
 /// If they cannot be read or are not found, or `--check` fails.
 pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
-    let view = StatusView::new(args, context)?;
+    let mut view = StatusView::new(args, context)?;
     if let Some(path) = &view.args.from {
         return view.show_from_file(path);
     }
@@ -118,6 +133,10 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     if view.args.watch {
         return view.watch(&cluster).await;
     }
+    if view.args.wait {
+        return view.wait(&cluster).await;
+    }
+    view.cluster = Some(cluster.display().clone());
     let collected = view.collect(&cluster, Draft::OnTerminal).await?;
     let incomplete = collected.snapshot.gap(Resource::StatefulSets).map(ToString::to_string);
     view.show(&collected.snapshot, incomplete.as_slice())
@@ -134,6 +153,9 @@ enum Draft {
 struct StatusView<'a> {
     args: Args,
     names: Vec<crate::model::WorkloadName>,
+    node: Option<NodeName>,
+    /// "context prod", once that is known.
+    cluster: Option<String>,
     context: &'a Context,
 }
 
@@ -143,7 +165,7 @@ impl<'a> StatusView<'a> {
         if args.from.is_none() {
             context.namespaces.check(&names)?;
         }
-        Ok(Self { args, names, context })
+        Ok(Self { node: args.node.as_deref().map(parse_node), args, names, cluster: None, context })
     }
 
     async fn collect(&self, cluster: &Cluster, draft: Draft) -> Result<Collected, Failure> {
@@ -170,7 +192,7 @@ impl<'a> StatusView<'a> {
         let probing = probe_members(cluster, &request, &mut collected, &report_progress);
         match draft {
             None => probing.await,
-            Some(draft) => self.context.ui.show_draft_during(&progress, &draft, probing).await?,
+            Some(draft) => self.context.ui.show_draft_during(&draft, probing).await?,
         }
         if self.reads_details() {
             read_diagnostics(cluster, &request.scope, Diagnostics::WithOutput, Keep::Nothing, &mut collected).await?;
@@ -225,13 +247,18 @@ impl<'a> StatusView<'a> {
 
     /// Whether requests are sent for single pods and nodes. A plain list needs none, however large the cluster is.
     fn reads_details(&self) -> bool {
-        !self.names.is_empty() || self.args.probe || self.args.check
+        !self.names.is_empty() || self.args.probe || self.args.check || self.args.wait || self.node.is_some()
     }
 
     fn read_request(&self, cluster: &Cluster) -> ReadRequest {
         let skip_reason = (!self.reads_details()).then_some("not queried for a list of StatefulSets (use --probe)");
         ReadRequest {
-            scope: self.context.namespaces.scope(cluster),
+            scope: if self.node.is_some() {
+                self.context.namespaces.widest_scope()
+            } else {
+                self.context.namespaces.scope(cluster)
+            },
+            node: self.node.clone(),
             names: self.names.clone(),
             labels: self.args.selector.clone(),
             probe: self.args.probes.probing(skip_reason),
@@ -245,7 +272,7 @@ impl<'a> StatusView<'a> {
 
     fn show_from_file(&self, path: &str) -> Result<(), Failure> {
         let mut contents = archive::read(path, std::io::stdin().lock(), (self.context.now)())?;
-        let scope = self.context.namespaces.offline_scope();
+        let scope = self.context.namespaces.widest_scope();
         contents.snapshot.workloads.retain(|workload| scope.covers(&workload.meta.namespace));
         group_by_objects(&mut contents.snapshot);
         group_by_links(&mut contents.snapshot, &self.criteria());
@@ -258,6 +285,9 @@ impl<'a> StatusView<'a> {
             ));
         }
         contents.snapshot.select(|set| self.names.is_empty() || self.names.iter().any(|name| set.is_called(name)));
+        if let Some(node) = &self.node {
+            select_on_node(&mut contents.snapshot, node)?;
+        }
         self.show(&contents.snapshot, &contents.problems)
     }
 
@@ -305,6 +335,10 @@ impl<'a> StatusView<'a> {
         let wide = if self.args.output == Some(Output::Wide) { Width::Wide } else { Width::Default };
         let layout = Layout { width: wide, no_headers: self.args.no_headers };
         let unexpected = |error: json::Error| Failure::new(FailureKind::Unexpected, error.to_string());
+        if let (Some(node), None | Some(Output::Wide)) = (&self.node, self.args.output) {
+            databases.for_each(drop);
+            return Ok((view::drain::members(&self.members_on(snapshot, node), screen), doubts));
+        }
         if self.names.is_empty() && matches!(self.args.output, None | Some(Output::Wide)) {
             let lines: Vec<Line> = databases.map(|reports| Line::of(&Report::of_database(&reports))).collect();
             let namespaces = if self.spans_namespaces(snapshot) { Namespaces::Shown } else { Namespaces::Hidden };
@@ -336,9 +370,25 @@ impl<'a> StatusView<'a> {
         Ok((text, doubts))
     }
 
+    fn situation<'s>(&'s self, snapshot: &'s Snapshot, set: &Workload) -> Option<Situation<'s>> {
+        Situation::new(snapshot, &set.meta.uid, self.args.probes.engine.container.as_deref(), &self.criteria())
+    }
+
+    /// The members on a node, as `drain` shows them.
+    fn members_on(&self, snapshot: &Snapshot, node: &NodeName) -> view::drain::Outline {
+        let request = Drain { node: node.clone(), for_good: false, overrides: Overrides::default() };
+        let database = |sets: Vec<&Workload>| {
+            let (namespace, name) = (sets[0].meta.namespace.clone(), sets[0].database_name().to_owned());
+            let members = departures(&self.situation(snapshot, sets[0])?, &request);
+            Some(view::drain::Database { namespace, name, members, plans: Vec::new() })
+        };
+        let databases = snapshot.databases().into_iter().filter_map(database).collect();
+        view::drain::Outline { node: node.clone(), cluster: self.cluster.clone(), for_good: false, databases }
+    }
+
     fn spans_namespaces(&self, snapshot: &Snapshot) -> bool {
         let all = match &self.args.from {
-            Some(_) => self.context.namespaces.offline_scope() == Scope::All,
+            Some(_) => self.context.namespaces.widest_scope() == Scope::All,
             None => self.context.namespaces.all_namespaces,
         };
         all && !snapshot.workloads.is_empty()

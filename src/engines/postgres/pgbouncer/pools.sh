@@ -1,0 +1,36 @@
+# For scripts whose arguments end with pools, each as: name, host, port, database.
+log_in || failed "$refusal"
+# Calls the function $1 with each pool in the other arguments.
+each_pool() {
+  function=$1
+  shift
+  while [ $# -gt 0 ]; do
+    "$function" "$1" "$2" "$3" "$4" || return
+    shift 4
+  done
+}
+# Succeeds if the address of a pool leads to a primary from this pod. Otherwise $answer has the reason.
+reaches_primary() {
+  target=$(printf '%s\n' "$configuration" | values_of "[databases] $1=")
+  user=$(option_of user "$target") password=$(option_of password "$target")
+  if [ -z "$user" ]; then user=$(users | { read -r first _ || true; printf %s "$first"; }); fi
+  if [ -z "$password" ]; then password=$(password_of "$user"); fi
+  answer=$(PGPASSWORD=$password psql -XAtqw -h "$2" -p "$3" -U "${user:-$admin}" -d "$4" -c 'SELECT pg_catalog.pg_is_in_recovery()' 2>&1) || true
+  case $answer in
+    f) return ;;
+    t) answer="$2 leads to a standby" ;;
+    *'the database system is'*) ;;
+    # Without a login the role is unknown. A second is enough for a Service to follow.
+    *FATAL:* | *'no password supplied'*) sleep 1 && return ;;
+  esac
+  return 1
+}
+# The file with the ID of the timer that may end the pause of these pools; beside it, one that exists if they were resumed too early.
+marker_of() { marker=$TMPDIR/kubectl-stateful-pause-$1; }
+# A pool is not paused after a restart of PgBouncer, or after the timer.
+resume_pool() { answer=$(console 3 -c "RESUME \"$1\"" 2>&1) || case $answer in *'not paused'* | *'no such database'*) ;; *) failed "$answer" ;; esac }
+release() {
+  each_pool resume_pool "$@"
+  console 3 -c "SET server_login_retry = '$login_retry'" >/dev/null
+  rm -f "$marker"
+}

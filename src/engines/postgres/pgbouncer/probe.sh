@@ -1,0 +1,14 @@
+# Prints where the pools connect: as the admin console has them, or else as they are configured.
+if log_in; then
+  databases=$(console 3 -c 'SHOW DATABASES') && settings=$(console 3 -c 'SHOW CONFIG') || exit 1
+  printf '== databases\n%s\n== pool_mode\n' "$databases"
+  printf '%s\n' "$settings" | values_of "pool_mode$tab"
+  # Older versions do not know the statement.
+  echo '== state'
+  console 3 -c 'SHOW STATE' 2>/dev/null || true
+else
+  printf '== refusal\n%s\n== databases\nname\thost\tport\n' "$refusal"
+  printf '%s\n' "$configuration" | values_of '[databases] ' | while IFS='=' read -r name target; do
+    printf '%s\t%s\t%s\n' "$name" "$(option_of host "$target")" "$(option_of port "$target")"
+  done
+fi

@@ -1,0 +1,378 @@
+//! What the members of one database need before their node goes down.
+//!
+//! ```text
+//! switch over   from each primary or leader on the node to a member elsewhere; the old primary restarts there as a replica
+//! cordon        only now, because that restart may need a new pod on the node
+//! evict         each member: it starts on another node if its volumes allow that, and otherwise waits for its own
+//! ```
+//!
+//! Each is a run of its own, and what remains always follows from the state of the cluster.
+
+use jiff::Timestamp;
+use serde::Serialize;
+
+use super::migrate::scheduling_conflicts;
+use super::promote::{plan_parts, why_primary_stays};
+use super::restart::member::{Replacement, replace};
+use super::restart::{check_stop, is_primary, replicas_of};
+use super::stop::{Disruption, concerns_new_pod};
+use super::{Promote, Situation, candidates, holds_clients};
+use crate::analyze::facts::{PodState, Row};
+use crate::engine;
+use crate::model::{
+    Accepted, CopyState, Known, Node, NodeName, Objection, Overrides, PodName, Resource, Role, Rule, SyncState,
+};
+use crate::phrase::{count, list};
+use crate::plan::{
+    AppliedWhen, Check, Effect, Goal, NodeIs, ObjectRef, Phase, Plan, PlannedState, RunId, SafeTo, Step, Timeout, Undo,
+    When,
+};
+
+/// Timeout of one request.
+const REQUEST_TIMEOUT: Timeout = Timeout::seconds(30);
+
+/// A request to drain a node.
+#[derive(Clone, Debug)]
+pub struct Drain {
+    pub node: NodeName,
+    /// Whether the data leaves the node too (`--for-good`).
+    pub for_good: bool,
+    pub overrides: Overrides,
+}
+
+/// What happens to one member on the node.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Departure {
+    pub member: PodName,
+    /// As the engine calls it; `None` if it is unknown.
+    pub role: Option<String>,
+    /// The switchover that comes first.
+    pub switchover: Option<Switchover>,
+    pub way: Way,
+    pub clients: Clients,
+    /// The reasons why it cannot leave.
+    pub objections: Vec<Objection>,
+    /// Those that are overridden.
+    pub accepted: Vec<Accepted>,
+}
+
+/// The switchover from a member on the node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Switchover {
+    pub to: PodName,
+    /// Whether the two exchange their volumes. The candidate is then the member on the node.
+    pub is_exchange: bool,
+}
+
+/// How a member leaves the node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Way {
+    /// It has no pod there, and waits for the node, which has its volume.
+    Stopped,
+    /// It stops, and waits for the node: no other one can run it.
+    Stop,
+    /// It starts on another node with the same volumes.
+    Move,
+    /// It starts on another node, with a copy of the volumes that are pinned to this one.
+    Migrate,
+}
+
+/// What the clients of a member notice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Clients {
+    Nothing,
+    /// Its sessions end, and other members serve.
+    Reconnect,
+    /// They wait in a connection pooler.
+    Wait,
+    /// Writes fail during a switchover.
+    Switchover,
+    /// Writes fail until a pod has restarted.
+    Restart,
+    /// The database is down until the node is back.
+    Outage,
+    Unknown,
+}
+
+impl Drain {
+    /// The request for the switchover from a member. A member that takes its data along needs no exchange.
+    pub fn switchover(&self, from: &PodName) -> Promote {
+        Promote {
+            expected: Some(from.clone()),
+            overrides: self.overrides.clone(),
+            may_exchange: !self.for_good,
+            ..Promote::default()
+        }
+    }
+}
+
+/// Lists the members on the node in the order in which they leave it: the highest ordinal first.
+pub fn departures(situation: &Situation<'_>, request: &Drain) -> Vec<Departure> {
+    let node = &request.node;
+    let is_on_node =
+        |row: &&Row| row.node.clone().or_else(|| situation.pinned_node_of(&row.pod)).as_ref() == Some(node);
+    let (mut departures, mut stopped) = (Vec::new(), Vec::new());
+    for row in situation.database.rows.iter().rev().filter(is_on_node) {
+        let way = way(situation, row, request);
+        let (switchover, mut objections) = match switchover(situation, row, way, request) {
+            Ok(switchover) => (switchover, Vec::new()),
+            Err(objections) => (None, objections),
+        };
+        if objections.is_empty() {
+            objections = check_departure(situation, row, way, switchover.as_ref(), request);
+            objections.extend(check_together(situation, row, switchover.as_ref(), &stopped));
+        }
+        let (accepted, objections) = match request.overrides.accept(objections) {
+            Ok(accepted) => (accepted, Vec::new()),
+            Err(remaining) => (Vec::new(), remaining),
+        };
+        if way == Way::Stop && objections.is_empty() {
+            stopped.push(switchover.as_ref().map_or(&row.pod, |one| &one.to).clone());
+        }
+        departures.push(Departure {
+            member: row.pod.clone(),
+            role: role(situation, row),
+            clients: clients(situation, row, way, switchover.as_ref()),
+            switchover,
+            way,
+            objections,
+            accepted,
+        });
+    }
+    departures
+}
+
+fn role(situation: &Situation<'_>, row: &Row) -> Option<String> {
+    let role = row.role.value()?;
+    let is_leader = situation.topology.member(&row.pod).is_some_and(|member| member.is_leader);
+    Some(if is_leader && *role == Role::Peer { "leader" } else { role.word() }.to_owned())
+}
+
+fn way(situation: &Situation<'_>, row: &Row, request: &Drain) -> Way {
+    let set = situation.set_of(row.pod.as_str());
+    let volumes: Vec<_> = situation.snapshot.volumes_of(set, &row.pod).map(|(_, volume)| volume).collect();
+    let fits = |node: &Node| {
+        node.name() != request.node
+            && volumes.iter().all(|volume| volume.is_accessible_from(node))
+            && scheduling_conflicts(situation, set, node, &[&row.pod]).is_empty()
+    };
+    let can_move = situation.snapshot.nodes.iter().any(fits);
+    match (&row.node, request.for_good) {
+        (None, _) => Way::Stopped,
+        (Some(_), true) if !volumes.is_empty() || !can_move => Way::Migrate,
+        (Some(_), _) if can_move => Way::Move,
+        (Some(_), _) => Way::Stop,
+    }
+}
+
+/// Chooses the switchover from a member; `None` if it needs none, or is better off without one.
+fn switchover(
+    situation: &Situation<'_>,
+    row: &Row,
+    way: Way,
+    request: &Drain,
+) -> Result<Option<Switchover>, Vec<Objection>> {
+    let has_replicas = is_primary(situation, row) && replicas_of(situation, row).next().is_some();
+    let leads = has_replicas || situation.is_leader(&row.pod);
+    // A primary that moves is down for one restart, and an exchange would take as long.
+    let restarts_in_place = way != Way::Stop && why_primary_stays(situation, &row.pod, &request.overrides).is_some();
+    if !leads || !situation.engine.can_switch_over() || row.state != PodState::Ready || restarts_in_place {
+        return Ok(None);
+    }
+    match best_candidate(situation, row, request) {
+        // The others elect a new leader by themselves.
+        Err(_) if !has_replicas || request.overrides.allows(Rule::Primary) => Ok(None),
+        Err(mut objections) => {
+            let measured = format!("{} is the primary, and a switchover is refused for the reasons above", row.pod);
+            objections
+                .push(Rule::Primary.permanent(measured).limit("without one, there are no writes while it is down"));
+            Err(objections)
+        }
+        Ok(switchover) => Ok(Some(switchover)),
+    }
+}
+
+fn best_candidate(situation: &Situation<'_>, from: &Row, request: &Drain) -> Result<Switchover, Vec<Objection>> {
+    let own = situation.of_set(situation.set_of(from.pod.as_str()));
+    let (situation, promote) = (own.as_ref().unwrap_or(situation), request.switchover(&from.pod));
+    let mut found = candidates(situation, &promote).map_err(|refusal| refusal.objections)?;
+    found.retain(|one| {
+        one.row.node.as_ref() != Some(&request.node)
+            && (!situation.is_sharded() || replicas_of(situation, from).any(|replica| replica.pod == one.row.pod))
+    });
+    // Not by lag, which changes constantly.
+    found.sort_by_key(|one| {
+        (!one.is_eligible(), !matches!(one.row.sync, Some(SyncState::Sync | SyncState::Quorum)), one.row.ordinal)
+    });
+    let none = || vec![Rule::NoReplica.permanent(format!("{} has no replica on another node", from.pod))];
+    let best = found.into_iter().next().ok_or_else(none)?;
+    if !best.is_eligible() {
+        return Err(best.objections);
+    }
+    let is_exchange = plan_parts(situation, &best.row.pod, &promote).is_ok_and(|parts| parts.exchange.is_some());
+    Ok(Switchover { to: best.row.pod, is_exchange })
+}
+
+/// The reasons against one member leaving while all others stay as they are. A migration has checks of its own.
+fn check_departure(
+    situation: &Situation<'_>,
+    row: &Row,
+    way: Way,
+    switchover: Option<&Switchover>,
+    request: &Drain,
+) -> Vec<Objection> {
+    let kinds = [Resource::Pods, Resource::Claims, Resource::Volumes, Resource::Nodes];
+    if let Some(gap) = kinds.into_iter().find_map(|kind| situation.snapshot.gap(kind)) {
+        return vec![Rule::NotRead.unknown(gap.to_string())];
+    }
+    let (node, pod) = (&request.node, &row.pod);
+    match way {
+        Way::Stopped if request.for_good => {
+            let measured = format!("{pod} is down, and its volume is on {node}");
+            let hint = format!("`{}` shows how to start it", situation.command("status", ""));
+            vec![Rule::NotReady.permanent(measured).limit("a volume is copied while its member runs").hint(hint)]
+        }
+        Way::Stopped | Way::Migrate => Vec::new(),
+        Way::Stop | Way::Move if !situation.node(node).is_some_and(Node::is_ready) => {
+            let hint = format!("`{}` shows what to do", situation.command("status", ""));
+            let objection = Rule::Node.permanent(format!("node/{node} is NotReady"));
+            vec![objection.limit("only its kubelet can stop a member cleanly").hint(hint)]
+        }
+        Way::Stop | Way::Move => {
+            let mut found = check_eviction(situation, row, way == Way::Move, switchover.is_some());
+            // The old primary takes the place of its successor, and is then as safe to stop as that one is now.
+            let successor =
+                situation.database.rows.iter().filter(|other| switchover.is_some_and(|one| one.to == other.pod));
+            let of_successor = successor.flat_map(|other| check_eviction(situation, other, true, false));
+            found.extend(of_successor.filter(|one| !concerns_new_pod(one.rule) && one.rule != Rule::Pdb));
+            found
+        }
+    }
+}
+
+/// The reasons against evicting a member from a cordoned node.
+fn check_eviction(situation: &Situation<'_>, row: &Row, moves: bool, is_demoted_first: bool) -> Vec<Objection> {
+    let mut found = check_stop(situation, row, Disruption::Move, is_demoted_first);
+    if situation.engine.is_generic() {
+        // Nothing is known that `kubectl drain` would not know, and of two members none could ever stop with a quorum left.
+        let is_pair = situation.database.rows.len() == 2;
+        found.retain(|one| one.rule != Rule::RoleUnconfirmed && !(is_pair && one.rule == Rule::Quorum));
+    }
+    let keeps_writes = moves || is_demoted_first || situation.is_alone() || !situation.is_primary(&row.pod);
+    if !keeps_writes && found.iter().all(|one| one.rule != Rule::Primary) {
+        let measured = format!("{} is the primary, and no other node can run it", row.pod);
+        found.push(Rule::Primary.permanent(measured).limit("there are no writes until its node is back"));
+    }
+    found
+}
+
+/// The reasons against a member being down together with those of its database that are `stopped` before it.
+fn check_together(
+    situation: &Situation<'_>,
+    row: &Row,
+    switchover: Option<&Switchover>,
+    stopped: &[PodName],
+) -> Vec<Objection> {
+    if stopped.is_empty() || row.node.is_none() {
+        return Vec::new();
+    }
+    let mut topology = situation.topology.clone();
+    let copies = topology.parts.iter_mut().flat_map(|part| &mut part.copies);
+    for copy in copies.filter(|copy| copy.pod.as_ref().is_some_and(|pod| stopped.contains(pod))) {
+        copy.state = CopyState::Unavailable;
+    }
+    let member = switchover.map_or(&row.pod, |one| &one.to);
+    let is_replica = topology.member(member).is_some_and(|one| one.role == Known::Value(Role::Replica));
+    let shortages = engine::blockers(&topology, member)
+        .into_iter()
+        .map(|one| if one.rule == Rule::LastCopy && is_replica { one.under(Rule::LastReplica) } else { one });
+    let pdbs = situation.sets.iter().filter(|(set, _)| set.ordinal_of(row.pod.as_str()).is_some());
+    let pdbs = pdbs.filter_map(|(_, head)| head.pdbs.value()).flatten();
+    let exhausted = pdbs.filter(|pdb| usize::try_from(pdb.disruptions_allowed).is_ok_and(|n| n <= stopped.len()));
+    let of_pdbs = exhausted.map(|pdb| {
+        Rule::Pdb.permanent(format!("pdb/{} allows {}", pdb.name, count(pdb.disruptions_allowed, "disruption")))
+    });
+    let hint = format!("first move it to another node: `{}`", migrate_command(situation, &row.pod));
+    let together = |one: Objection| {
+        let measured = format!("{} would be down together with {}: {}", row.pod, list(stopped), one.measured);
+        Objection { measured, about: None, ..one }.hint(&hint)
+    };
+    shortages.chain(of_pdbs).map(together).collect()
+}
+
+fn migrate_command(situation: &Situation<'_>, pod: &PodName) -> String {
+    crate::phrase::kubectl("stateful migrate {} -n {}", &[pod, situation.namespace()])
+}
+
+fn clients(situation: &Situation<'_>, row: &Row, way: Way, switchover: Option<&Switchover>) -> Clients {
+    let serves_alone = situation.is_alone() || situation.is_primary(&row.pod);
+    let is_paused = || way != Way::Migrate && holds_clients(situation, &row.pod);
+    match (switchover, way, row.sessions.value()) {
+        (_, Way::Stopped, _) => Clients::Nothing,
+        (Some(_), ..) if holds_clients(situation, &row.pod) => Clients::Wait,
+        (Some(Switchover { is_exchange: true, .. }), ..) => Clients::Restart,
+        (Some(_), ..) if is_primary(situation, row) => Clients::Switchover,
+        (None, Way::Stop, _) if serves_alone => Clients::Outage,
+        (None, ..) if serves_alone && is_paused() => Clients::Wait,
+        (None, ..) if serves_alone => Clients::Restart,
+        _ if row.role.value().is_none() => Clients::Unknown,
+        (.., Some(sessions)) if sessions.total() == 0 => Clients::Nothing,
+        _ => Clients::Reconnect,
+    }
+}
+
+/// Plans to cordon the node; `None` if it is cordoned, or does not exist.
+pub fn cordon(situation: &Situation<'_>, node: &NodeName, (id, now): (RunId, Timestamp)) -> Option<Plan> {
+    let found = ObjectRef::of(&situation.node(node).filter(|node| !node.unschedulable)?.meta);
+    let effect = |cordoned| Effect::Cordon { node: found.clone(), cordoned };
+    let is = |cordoned| AppliedWhen::Observed(Check::Node(found.clone(), NodeIs::Cordoned(cordoned)));
+    let undo = Undo::by(effect(false), is(false), Vec::new());
+    let step = Step {
+        when: When::UnlessApplied,
+        applied_when: is(true),
+        ..Step::idempotent(effect(true), undo, REQUEST_TIMEOUT)
+    };
+    Some(situation.plan(id, now, Goal::Cordon { node: node.clone() }, Vec::new()).with_phases([Phase::of([step])]))
+}
+
+/// Plans the eviction of a member that stops or moves, as after its switchover; `None` if it has no pod.
+pub fn evict(situation: &Situation<'_>, departure: &Departure, (id, now): (RunId, Timestamp)) -> Option<Plan> {
+    let member = &departure.member;
+    let situation = &situation.of_set(situation.set_of(member.as_str()))?;
+    let row = situation.database.rows.iter().find(|row| row.pod == *member)?;
+    let moves = departure.way == Way::Move;
+    let replacement = Replacement {
+        as_primary: departure.switchover.is_none() && is_primary(situation, row),
+        // One that did not work here may not work there.
+        is_awaited: moves && row.state == PodState::Ready,
+        safe_to: |pod, state| SafeTo::Evict { pod, state },
+    };
+    let goal = Goal::Evict { pod: member.clone(), moves };
+    let mut plan = replace(situation, row, &replacement, situation.plan(id, now, goal, departure.accepted.clone()))?;
+    let node = ObjectRef::of(&situation.node(row.node.as_ref()?)?.meta);
+    plan.steps_mut().next()?.requires.push(Check::Node(node, NodeIs::Cordoned(true)));
+    Some(plan)
+}
+
+/// Runs the checks of an eviction again, immediately before the member is taken down.
+pub(super) fn recheck(situation: &Situation<'_>, plan: &Plan, pod: &ObjectRef, state: PlannedState) -> Vec<Objection> {
+    let is_planned = |row: &&Row| situation.pod(&row.pod).is_some_and(|found| found.meta.uid == pod.uid);
+    let Some(row) = situation.database.rows.iter().find(is_planned) else {
+        return vec![Rule::Changed.permanent(format!("pod/{} was deleted by another user or controller", pod.name))];
+    };
+    let mut found = check_eviction(situation, row, matches!(plan.goal, Goal::Evict { moves: true, .. }), false);
+    if state == PlannedState::Drained {
+        // The engine's first steps have changed its settings, or taken the member out of service.
+        let is_out = row.role == Known::Value(Role::Detached);
+        found.retain(|one| one.rule != Rule::Allocation && (!is_out || concerns_new_pod(one.rule)));
+    }
+    if is_primary(situation, row) && state != PlannedState::Primary {
+        let measured = format!("{} has become the primary", row.pod);
+        found.push(Rule::PrimaryKept.permanent(measured).limit("the plan is for a replica"));
+    }
+    plan.overrides().remaining(found)
+}

@@ -1,0 +1,186 @@
+//! The members on a node, and what a drain does with each.
+
+use itertools::Itertools;
+use serde::Serialize;
+
+use super::paragraph::{Paragraph, command};
+use super::plan::{self, Detail};
+use super::style::{DIM, HEADLINE, PLAIN, WARNING};
+use super::table::{self, Cell, Column};
+use super::{Screen, refusal, text};
+use crate::model::{Namespace, NodeName};
+use crate::phrase::{count, kubectl};
+use crate::plan::Plan;
+use crate::planner::Refusal;
+use crate::planner::drain::{Clients, Departure, Switchover, Way};
+
+/// The databases that have members on a node.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Outline {
+    pub node: NodeName,
+    /// "context prod"; `None` for a file.
+    pub cluster: Option<String>,
+    pub for_good: bool,
+    pub databases: Vec<Database>,
+}
+
+/// One database of an [`Outline`].
+#[derive(Serialize)]
+pub struct Database {
+    pub namespace: Namespace,
+    pub name: String,
+    pub members: Vec<Departure>,
+    /// The runs for its members that can leave, as far as they can be planned now.
+    pub plans: Vec<Plan>,
+}
+
+impl Outline {
+    pub fn plans(&self) -> impl Iterator<Item = &Plan> {
+        self.databases.iter().flat_map(|database| &database.plans)
+    }
+
+    fn members(&self) -> impl Iterator<Item = (&Database, &Departure)> {
+        self.databases.iter().flat_map(|database| database.members.iter().map(move |member| (database, member)))
+    }
+
+    /// The members that cannot leave: "db-0 in shop".
+    pub fn blocked(&self) -> Vec<String> {
+        let blocked = self.members().filter(|(_, member)| !member.objections.is_empty());
+        blocked.map(|(database, member)| format!("{} in {}", member.member, database.namespace)).collect()
+    }
+}
+
+/// Writes the table of the members, and why some cannot leave.
+pub fn members(outline: &Outline, screen: &Screen) -> String {
+    let (mut out, node) = (String::new(), &outline.node);
+    let cluster = outline.cluster.as_ref().map(|cluster| format!(" ({cluster})")).unwrap_or_default();
+    let (members, databases) = (count(outline.members().count(), "member"), count(outline.databases.len(), "database"));
+    if outline.databases.is_empty() {
+        paragraph(&mut out, &format!("{node}{cluster} has no member of a StatefulSet"), HEADLINE, screen);
+        return out;
+    }
+    paragraph(&mut out, &format!("{node}{cluster} has {members} of {databases}"), HEADLINE, screen);
+    out.push('\n');
+    write_table(&mut out, outline, screen);
+    for (database, Departure { member, objections, .. }) in outline.members() {
+        if !objections.is_empty() {
+            out.push('\n');
+            paragraph(&mut out, &format!("{member} in {} cannot leave {node}:", database.namespace), WARNING, screen);
+            out += &refusal::refusal(&Refusal { operation: String::new(), objections: objections.clone() }, screen);
+        }
+    }
+    out
+}
+
+/// Writes what is confirmed: the members, and the consequences; with details, the plan of each run.
+pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
+    let mut out = members(outline, screen);
+    if detail != Detail::Effect {
+        out.extend(outline.plans().map(|one| format!("\n{}", plan::plan(one, detail, screen))));
+    }
+    let notes = notes(outline);
+    if !notes.is_empty() {
+        out.push('\n');
+    }
+    for note in notes {
+        paragraph(&mut out, &note, PLAIN, screen);
+    }
+    out
+}
+
+fn notes(outline: &Outline) -> Vec<String> {
+    let node = &outline.node;
+    let leaving = || outline.members().map(|(_, member)| member).filter(|member| member.objections.is_empty());
+    let has = |way| leaving().any(|member| member.way == way);
+    let ways = [
+        has(Way::Stop).then(|| {
+            format!(
+                "Members that stop are down until {node} is uncordoned; their volumes stay. If it will not come back, use \
+                 --for-good: that moves their data."
+            )
+        }),
+        has(Way::Migrate).then(|| {
+            format!("Local volumes are copied while their members run, one at a time; the old ones stay on {node}.")
+        }),
+    ];
+    let accepted = leaving().flat_map(|member| &member.accepted).chain(outline.plans().flat_map(|plan| &plan.accepted));
+    // If a node is down, all notes of a migration matter before it starts.
+    let risks = outline.plans().filter(|plan| !plan.confirmations.is_empty()).flat_map(|plan| plan.notes.clone());
+    let unverified = outline.plans().filter(|plan| plan.unverified).map(|plan| format!("UNVERIFIED: {}", plan.goal));
+    ways.into_iter()
+        .flatten()
+        .chain(accepted.map(ToString::to_string))
+        .chain(risks)
+        .chain(unverified)
+        .unique()
+        .collect()
+}
+
+fn write_table(out: &mut String, outline: &Outline, screen: &Screen) {
+    let column = |title, rank, cell: &dyn Fn(&Database, &Departure) -> Cell| Column {
+        title,
+        rank,
+        cells: outline.members().map(|(database, member)| cell(database, member)).collect(),
+    };
+    let mut columns = vec![
+        column("NAMESPACE", 0, &|database, _| Cell::new(database.namespace.as_str())),
+        column("MEMBER", 0, &|_, member| Cell::new(member.member.as_str())),
+        column("ROLE", 1, &|_, member| member.role.as_ref().map_or_else(Cell::unknown, Cell::new)),
+        column("ACTION", 0, &|_, member| action(member)),
+        column("CLIENTS", 0, &|_, member| clients(member)),
+    ];
+    table::fit(&mut columns, screen.width);
+    table::write(out, &columns, true, screen.width, screen);
+}
+
+fn action(departure: &Departure) -> Cell {
+    let way = match departure.way {
+        _ if !departure.objections.is_empty() => return Cell::styled("STAYS", WARNING),
+        Way::Stopped => "none: it is down",
+        Way::Stop => "stop",
+        Way::Move => "move",
+        Way::Migrate => "migrate",
+    };
+    Cell::new(match &departure.switchover {
+        None => way.to_owned(),
+        Some(Switchover { to, is_exchange: false }) => format!("switch over to {to}, {way}"),
+        Some(Switchover { to, is_exchange: true }) => format!("exchange with {to}, {way} that"),
+    })
+}
+
+fn clients(departure: &Departure) -> Cell {
+    match departure.clients {
+        _ if !departure.objections.is_empty() => Cell::none(),
+        Clients::Nothing => Cell::none(),
+        Clients::Reconnect => Cell::new("reconnect"),
+        Clients::Wait => Cell::new("wait in PgBouncer"),
+        Clients::Switchover => Cell::new("brief write pause"),
+        Clients::Restart => Cell::new("pause of a restart"),
+        Clients::Outage => Cell::styled("DOWN with the node", WARNING),
+        Clients::Unknown => Cell::unknown(),
+    }
+}
+
+/// Writes the commands that follow a drain. `scope` has the flags that select its namespaces.
+pub fn next_steps(outline: &Outline, scope: &str, screen: &Screen) -> String {
+    let node = &outline.node;
+    let others = ("other pods", kubectl("drain {} --ignore-daemonsets", &[node]));
+    let wait = format!("{} && kubectl stateful status {scope} --wait", kubectl("uncordon {}", &[node]));
+    let lines = [Some(others), (!outline.for_good).then_some(("afterwards", wait))];
+    let mut out = String::new();
+    for (label, line) in lines.into_iter().flatten() {
+        let label = format!("  {label}  ");
+        let fits = screen.width.is_none_or(|width| label.len() + text::width(&line) <= width);
+        out += &super::style::paint(DIM, if fits { &label } else { label.trim_end() }, screen.colour);
+        if !fits {
+            out.push('\n');
+        }
+        command(&mut out, if fits { 0 } else { 4 }, &line, screen);
+    }
+    out
+}
+
+fn paragraph(out: &mut String, body: &str, body_style: anstyle::Style, screen: &Screen) {
+    Paragraph { prefix: "", prefix_style: PLAIN, body, body_style, indent: 0 }.write(out, screen);
+}
