@@ -94,7 +94,6 @@ rules! {
 
     // Templates
     Rollout: "all pods must have the same revision";
-    OnDelete allow Crash: "the pod must return with the same revision";
     Canary allow Crash: "the new revision must not harm other members";
     Downgrade allow Crash: "the previous image must be able to read the data that the new one has written";
     Resources: "CPU and memory must be resizable in place";

@@ -2,7 +2,7 @@
 
 use super::{Destination, MemberVolumes, claims, fit, rebuild, recovery, target, unreachable};
 use crate::analyze::facts::PodState;
-use crate::model::{Code, EphemeralKind, NodeName, Objection, Overrides, Pdb, PodName, Rule, UpdateStrategy};
+use crate::model::{Code, EphemeralKind, NodeName, Objection, Overrides, Pdb, PodName, Rule};
 use crate::phrase::kubectl;
 use crate::plan::{Goal, Plan, Stage};
 use crate::planner::Situation;
@@ -46,7 +46,6 @@ pub(super) fn objections(
     // A rollout waits for a member that is absent, and its next pod may get the new revision in any case.
     if !member.is_absent {
         objections.extend(check_rollout(situation));
-        objections.extend(check_update_strategy(situation));
     }
     objections.extend(check_tolerations(situation, to, move_kind));
     objections.extend(check_host_paths(situation).into_iter().filter(|_| !member.stays));
@@ -119,26 +118,6 @@ fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
         Rule::Operator
             .permanent(format!("managed by {} ({})", owner.title, owner.by))
             .limit("an operator has its own procedure for moving members, and may react while the pod is down"),
-    )
-}
-
-fn check_update_strategy(situation: &Situation<'_>) -> Option<Objection> {
-    let other = match &situation.workload.update {
-        UpdateStrategy::RollingUpdate { .. } => return None,
-        UpdateStrategy::OnDelete => "OnDelete",
-        UpdateStrategy::Other(name) => name.as_str(),
-    };
-    let revision_unknown = situation.database.head.update_revision.is_empty();
-    let rule = if revision_unknown {
-        "its current revision must be known"
-    } else {
-        "the pod must return with the same revision"
-    };
-    Some(
-        Rule::OnDelete
-            .permanent(format!("the update strategy is {other}"))
-            .limit(rule)
-            .hint("check that there is no newer revision: a recreated pod gets the newest revision"),
     )
 }
 

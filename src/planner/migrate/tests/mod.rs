@@ -123,7 +123,7 @@ fn the_new_volume_has_the_largest_of_all_requested_sizes() {
 
 #[test]
 fn each_reason_to_refuse_has_its_code() {
-    let cases: [(&str, Change); 22] = [
+    let cases: [(&str, Change); 21] = [
         ("finalizer", |cluster| cluster.claim(2).meta.finalizers.push("example.com/backup".to_owned())),
         ("unsupported", |cluster| cluster.claim(2).volume_mode = "Block".to_owned()),
         ("unsupported", |cluster| cluster.claim(2).access_modes = vec!["ReadWriteOncePod".to_owned()]),
@@ -145,7 +145,6 @@ fn each_reason_to_refuse_has_its_code() {
             let every = Toleration { operator: "Exists".to_owned(), ..Toleration::default() };
             cluster.set().template.scheduling.tolerations = vec![every];
         }),
-        ("onDelete", |cluster| cluster.set().update = UpdateStrategy::OnDelete),
         ("rollout", |cluster| {
             cluster.set().update = UpdateStrategy::RollingUpdate { partition: 1, max_unavailable: None };
         }),

@@ -133,7 +133,8 @@ fn only_the_wait_for_volumes_reads_attachments() {
 
 #[test]
 fn the_limits_of_a_copy_do_not_matter_if_volumes_are_reattached() {
-    let cases: [Change; 6] = [
+    let cases: [Change; 7] = [
+        |cluster| cluster.set().update = UpdateStrategy::OnDelete,
         |cluster| cluster.claim(2).volume_mode = "Block".to_owned(),
         |cluster| cluster.claim(2).access_modes = vec!["ReadWriteOncePod".to_owned()],
         |cluster| cluster.claim(2).conditions = vec![condition("FileSystemResizePending", "True", "", "")],
@@ -148,7 +149,7 @@ fn the_limits_of_a_copy_do_not_matter_if_volumes_are_reattached() {
 
 #[test]
 fn each_reason_to_refuse_is_named() {
-    let cases: [(&str, Change); 15] = [
+    let cases: [(&str, Change); 14] = [
         ("claim: pvc/data-db-2 is Pending", |cluster| cluster.claim(2).phase = "Pending".to_owned()),
         ("claim: pvc/data-db-2 is terminating", |cluster| {
             cluster.claim(2).meta.deleting = ago(1);
@@ -165,7 +166,6 @@ fn each_reason_to_refuse_is_named() {
             cluster.set().template.scheduling.tolerations = vec![toleration];
         }),
         ("movedUnready: db-2 is not ready", |cluster| cluster.not_ready(2)),
-        ("onDelete: the update strategy is OnDelete", |cluster| cluster.set().update = UpdateStrategy::OnDelete),
         ("pdb: 2 PDBs cover the pods: db, second", |cluster| {
             cluster.snapshot.pdbs.push(mk_pdb("second", 1));
         }),
