@@ -110,7 +110,10 @@ pub(super) async fn drain(
     result.map_err(|failure| failure.hint(format!("`{}` continues with all databases", command.command_line())))?;
 
     // Until the cordon, other pods may have been scheduled there.
-    require_none(&command.remaining().await?, settings)?;
+    require_none(&command.remaining().await?, settings).map_err(|failure| {
+        let again = format!("when they can leave, run `{}` again", command.command_line());
+        failure.hint(again).hint(format!("or start the stopped members with `{}`", kubectl("uncordon {}", &[node])))
+    })?;
     command.report(&outline, started.elapsed())
 }
 

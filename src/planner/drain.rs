@@ -22,7 +22,7 @@ use crate::engine;
 use crate::model::{
     Accepted, CopyState, Known, Node, NodeName, Objection, Overrides, PodName, Resource, Role, Rule, SyncState,
 };
-use crate::phrase::{count, list};
+use crate::phrase::{count, kubectl, list};
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, NodeIs, ObjectRef, Phase, Plan, PlannedState, RunId, SafeTo, Step, Timeout, Undo,
     When,
@@ -128,7 +128,8 @@ pub fn departures(situation: &Situation<'_>, request: &Drain) -> Vec<Departure> 
         }
         let (accepted, objections) = match request.overrides.accept(objections) {
             Ok(accepted) => (accepted, Vec::new()),
-            Err(remaining) => (Vec::new(), remaining),
+            // They usually all follow from that.
+            Err(remaining) => (Vec::new(), check_other_nodes(situation, node).map_or(remaining, |one| vec![one])),
         };
         if way == Way::Stop && objections.is_empty() {
             stopped.push(switchover.as_ref().map_or(&row.pod, |one| &one.to).clone());
@@ -144,6 +145,20 @@ pub fn departures(situation: &Situation<'_>, request: &Drain) -> Vec<Departure> 
         });
     }
     departures
+}
+
+/// Finds a member that still waits for the end of another drain.
+fn check_other_nodes(situation: &Situation<'_>, node: &NodeName) -> Option<Objection> {
+    let mut unscheduled = situation.database.rows.iter().filter(|row| row.node.is_none());
+    let (member, other) = unscheduled.find_map(|row| {
+        let other = situation.pinned_node_of(&row.pod).filter(|other| other != node)?;
+        situation.node(&other)?.unschedulable.then_some((&row.pod, other))
+    })?;
+    let command = kubectl("uncordon {} && kubectl stateful status -n {} --wait", &[&other, situation.namespace()]);
+    let objection = Rule::Condition.permanent(format!("{member} is down while {other} is cordoned"));
+    Some(
+        objection.limit("the database cannot do without both nodes").hint(format!("when {other} is back: `{command}`")),
+    )
 }
 
 fn role(situation: &Situation<'_>, row: &Row) -> Option<String> {
@@ -305,7 +320,7 @@ fn check_together(
 }
 
 fn migrate_command(situation: &Situation<'_>, pod: &PodName) -> String {
-    crate::phrase::kubectl("stateful migrate {} -n {}", &[pod, situation.namespace()])
+    kubectl("stateful migrate {} -n {}", &[pod, situation.namespace()])
 }
 
 fn clients(situation: &Situation<'_>, row: &Row, way: Way, switchover: Option<&Switchover>) -> Clients {

@@ -50,6 +50,8 @@ pub(super) fn check_follow(situation: &Situation<'_>, primary: &PodName) -> Opti
 struct Pause<'p, 'a> {
     /// Those that are paused, with their pools for it.
     held: Vec<(&'p Pooler<'a>, Vec<&'p RoutedPool<'a>>)>,
+    /// Those whose fallback is not paused, because that would hold other clients too.
+    partly_held: Vec<&'p Pooler<'a>>,
     /// The one in its own pod, whose clients would stay with a standby.
     local: Vec<(&'p Pooler<'a>, Vec<&'p RoutedPool<'a>>)>,
     /// The others, each with the reason why it is not paused.
@@ -64,8 +66,8 @@ impl<'p, 'a> Pause<'p, 'a> {
             // A pause of somebody else is theirs to end.
             let pools =
                 pooler.pools.iter().filter(|one| one.members == std::slice::from_ref(primary) && !one.pool.is_paused);
-            let (local, remote): (Vec<_>, Vec<_>) = pools.partition(|one| matches!(one.way, PoolWay::Local));
-            let (by_session, held): (Vec<_>, Vec<_>) = remote.into_iter().partition(|one| one.pool.is_by_session);
+            let (mut local, remote): (Vec<_>, Vec<_>) = pools.partition(|one| matches!(one.way, PoolWay::Local));
+            let (by_session, mut held): (Vec<_>, Vec<_>) = remote.into_iter().partition(|one| one.pool.is_by_session);
             let why = match &pooler.refusal {
                 _ if local.is_empty() && by_session.is_empty() && held.is_empty() => continue,
                 _ if is_deleted(&pooler.pod.name()) => "its pod is replaced".to_owned(),
@@ -78,6 +80,15 @@ impl<'p, 'a> Pause<'p, 'a> {
                         [(&by_session, "it pools by session"), (&local, "it connects only to its own member")];
                     let why = reasons.iter().find(|(pools, _)| !pools.is_empty()).map(|(_, why)| (*why).to_owned());
                     pause.unheld.extend(why.map(|why| (pooler, why)));
+                    // A statement for the fallback applies to all pools.
+                    let is_part = |pools: &[_]| pooler.is_shared || pools.len() < pooler.pools.len();
+                    if is_part(&local) {
+                        local.retain(|one| !one.pool.is_fallback());
+                    }
+                    if is_part(&held) && held.iter().any(|one| one.pool.is_fallback()) {
+                        held.retain(|one| !one.pool.is_fallback());
+                        pause.partly_held.push(pooler);
+                    }
                     pause.held.extend((!held.is_empty()).then_some((pooler, held)));
                     pause.local.extend((!local.is_empty()).then_some((pooler, local)));
                     continue;
@@ -125,7 +136,14 @@ impl<'p, 'a> Pause<'p, 'a> {
                 name(&pods)
             )
         });
-        held.into_iter().chain(unheld).collect()
+        let pods: Vec<&str> = self.partly_held.iter().map(|pooler| pooler.pod.meta.name.as_str()).collect();
+        let partly_held = (!pods.is_empty()).then(|| {
+            format!(
+                "{} has other clients too, so those of a database that gets its first one meanwhile may fail",
+                name(&pods)
+            )
+        });
+        held.into_iter().chain(partly_held).chain(unheld).collect()
     }
 }
 

@@ -10,7 +10,7 @@ use super::table::{self, Cell, Column};
 use super::{Screen, refusal, text};
 use crate::model::{Namespace, NodeName};
 use crate::phrase::{count, kubectl};
-use crate::plan::Plan;
+use crate::plan::{Goal, Plan};
 use crate::planner::Refusal;
 use crate::planner::drain::{Clients, Departure, Switchover, Way};
 
@@ -104,12 +104,15 @@ fn notes(outline: &Outline) -> Vec<String> {
             format!("Local volumes are copied while their members run, one at a time; the old ones stay on {node}.")
         }),
     ];
+    let migrations = outline.plans().filter(|plan| matches!(plan.goal, Goal::Migrate { .. }));
+    let destinations = migrations.map(|plan| plan.goal.to_string());
     let accepted = leaving().flat_map(|member| &member.accepted).chain(outline.plans().flat_map(|plan| &plan.accepted));
     // If a node is down, all notes of a migration matter before it starts.
     let risks = outline.plans().filter(|plan| !plan.confirmations.is_empty()).flat_map(|plan| plan.notes.clone());
     let unverified = outline.plans().filter(|plan| plan.unverified).map(|plan| format!("UNVERIFIED: {}", plan.goal));
     ways.into_iter()
         .flatten()
+        .chain(destinations)
         .chain(accepted.map(ToString::to_string))
         .chain(risks)
         .chain(unverified)

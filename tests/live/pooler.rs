@@ -162,3 +162,19 @@ fn no_transaction_fails_in_a_switchover_of_patroni() {
         without_an_error(&namespace, || namespace.changes(&["promote", "pat", "--yes"]).stdout);
     }
 }
+
+#[test]
+fn a_fallback_holds_the_first_client_of_a_database() {
+    let db = Database::start(POSTGRES, "fallback");
+    let namespace = &db.namespace;
+    start_pooler(namespace, &[("postgres = host", "* = host")]);
+    sh(namespace, "psql -c 'CREATE DATABASE unused'");
+    without_an_error(namespace, || db.run("promote SET --to 1").stdout);
+
+    db.kill_at("promote SET --to 2 --wait-for-restart always", "point service");
+    assert_eq!(sh(namespace, "timeout 3 psql -d unused -c 'SELECT 1' >/dev/null 2>&1; echo $?").trim(), "124");
+    db.run("resume SET");
+    sh(namespace, "psql -d unused -c 'CREATE TABLE written ()'");
+    assert_restored(namespace);
+    proves("the first client of a database waited for the switchover");
+}

@@ -122,3 +122,11 @@ fn a_wait_ends_although_members_share_a_node() {
     scene.run(&["status", "--check"]).expect_exit(8);
     scene.run(&["status", "--wait", "--timeout", "1s"]).expect_exit(0);
 }
+
+#[test]
+fn a_second_drain_names_the_node_that_is_still_cordoned() {
+    let scene = with_scheduler(postgres());
+    scene.run(&["drain", "node-3", "--yes"]).expect_exit(0);
+    let refused = scene.run(&["drain", "node-2", "--yes"]).expect_exit(4);
+    assert!(refused.contains("db-2 is down while node-3 is cordoned") && !refused.contains("--allow"), "{refused:?}");
+}

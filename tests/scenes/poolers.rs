@@ -81,3 +81,14 @@ fn a_database_is_not_healthy_if_no_write_passes_pgpool() {
     assert!(!codes_with(|| prints("f")));
     assert!(!codes_with(|| exits(2, "FATAL:  password authentication failed for user \"postgres\"")));
 }
+
+#[test]
+fn a_fallback_without_clients_is_paused_unless_that_would_hold_those_of_another_server() {
+    let with_fallback = |others: &str| {
+        with_sidecar(format!(
+            "== databases\nname\thost\tport\n{others}== pool_mode\ntransaction\n== fallback\nname\thost\n*\tdb-rw\n"
+        ))
+    };
+    assert_plan(&with_fallback(""), true, "get no error");
+    assert_plan(&with_fallback("orders\torders\t5432\n"), false, "has other clients too");
+}

@@ -20,6 +20,8 @@ pub struct Pooler<'a> {
     pub pod: &'a Pod,
     pub container: &'a ContainerName,
     pub pools: Vec<RoutedPool<'a>>,
+    /// Whether it also has pools for other servers.
+    pub is_shared: bool,
     /// Why its admin console cannot be used.
     pub refusal: Option<String>,
 }
@@ -51,9 +53,10 @@ pub fn poolers<'a>(snapshot: &'a Snapshot, sets: &[&Workload]) -> Vec<Pooler<'a>
     let pooler = |output: &ProbeOutput| {
         let pod = snapshot.pods.iter().find(|pod| pod.meta.uid == output.pod_uid && pod.meta.deleting.is_none())?;
         let Console { pools, refusal } = pgbouncer::read(&[output], pod).ok()?;
-        let members = snapshot.pods_of(sets);
+        let (members, total) = (snapshot.pods_of(sets), pools.len());
         let pools: Vec<_> = pools.into_iter().filter_map(|pool| route(snapshot, &members, pod, pool)).collect();
-        Some(Pooler { pod, container: pgbouncer::container(pod)?, pools, refusal }).filter(|one| !one.pools.is_empty())
+        Some(Pooler { pod, container: pgbouncer::container(pod)?, is_shared: pools.len() < total, pools, refusal })
+            .filter(|one| !one.pools.is_empty())
     };
     answers.filter_map(pooler).collect()
 }

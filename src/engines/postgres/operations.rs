@@ -64,13 +64,13 @@ operations! {
     WAL_END = "postgres.wal-end" () => |args| script(include_str!("promotion/wal-end.sh"), args);
     LIMIT_DATA_LOSS = "postgres.limit-data-loss" (Path, Number, Number)
         => |args| change_argv(concat!(include_str!("promotion/wal.sh"), include_str!("promotion/limit-data-loss.sh")), &[&[HELPER_INPUT], args].concat());
-    VERIFY_POOLS = "postgres.verify-pools" (Word, Host, Number, Word) [Word, Host, Number, Word]
+    VERIFY_POOLS = "postgres.verify-pools" (Optional(&Word), Host, Number, Word) [Word, Host, Number, Word]
         => |args| pgbouncer::script(include_str!("pgbouncer/verify.sh"), args);
-    PAUSE_POOLS = "postgres.pause-pools" (Number, Number, Word, Host, Number, Word) [Word, Host, Number, Word]
+    PAUSE_POOLS = "postgres.pause-pools" (Number, Number, Optional(&Word), Host, Number, Word) [Word, Host, Number, Word]
         => |args| pgbouncer::script(include_str!("pgbouncer/pause.sh"), args);
-    RESUME_POOLS = "postgres.resume-pools" (Number, OneOf(&["new-address", "same-address"]), Word, Host, Number, Word) [Word, Host, Number, Word]
+    RESUME_POOLS = "postgres.resume-pools" (Number, OneOf(&["new-address", "same-address"]), Optional(&Word), Host, Number, Word) [Word, Host, Number, Word]
         => |args| pgbouncer::script(include_str!("pgbouncer/resume.sh"), args);
-    DISCONNECT_POOLS = "postgres.disconnect-pools" (Word) [Word] => |args| pgbouncer::script(include_str!("pgbouncer/disconnect.sh"), args);
+    DISCONNECT_POOLS = "postgres.disconnect-pools" (Optional(&Word)) [Word] => |args| pgbouncer::script(include_str!("pgbouncer/disconnect.sh"), args);
     CLONE = "postgres.clone" (Path, Host, Number, Optional(&Word)) => |args| helper_script(include_str!("clone.sh"), args);
 }
 

@@ -3,6 +3,7 @@
 use crate::analyze::facts::context::{DatabaseContext, SetContext};
 use crate::analyze::facts::poolers::{PoolWay, Pooler, RoutedPool, proxy};
 use crate::analyze::facts::route::{is_for_writes, is_named_for_reads, suggests_reads};
+use crate::engines::pgbouncer::Pool;
 use crate::engines::pgpool;
 use crate::model::{Change, Code, Finding, PodName, Role, Severity, Subject, Topology};
 use crate::phrase::few;
@@ -25,19 +26,21 @@ pub(crate) fn find(
 }
 
 fn find_paused(pooler: &Pooler<'_>) -> Option<Finding> {
-    let paused: Vec<&String> = pooler.pools.iter().filter(|one| one.pool.is_paused).map(|one| &one.pool.name).collect();
-    let first = paused.first()?;
-    let finding = Finding::new(
-        Severity::Critical,
-        Code::PoolerPaused,
-        pooler.pod,
-        format!("has paused {} in PgBouncer", few(&paused)),
-    );
+    let paused: Vec<&Pool> = pooler.pools.iter().map(|one| &one.pool).filter(|pool| pool.is_paused).collect();
+    let (names, statement) = match paused.first()? {
+        first if first.is_fallback() => ("all databases".to_owned(), "RESUME".to_owned()),
+        first => (
+            few(&paused.iter().map(|pool| &pool.name).collect::<Vec<_>>()),
+            format!("RESUME {} (or RESUME, if all are paused)", first.name),
+        ),
+    };
+    let finding =
+        Finding::new(Severity::Critical, Code::PoolerPaused, pooler.pod, format!("has paused {names} in PgBouncer"));
     Some(
         finding
             .why("its clients wait, and fail after query_wait_timeout")
             .option("if a run of this program was killed, wait: its pause ends by itself within 90 s", None)
-            .option(format!("otherwise, once its reason is over, run RESUME {first} on the admin console, or RESUME if all are paused"), None),
+            .option(format!("otherwise, once its reason is over, run {statement} on the admin console"), None),
     )
 }
 

@@ -12,6 +12,9 @@ use crate::plan::Operation;
 /// The name of the program, and of the database of its admin console.
 const NAME: &str = "pgbouncer";
 
+/// The name of the pool for all databases that have none of their own.
+const FALLBACK: &str = "*";
+
 /// Seconds that a pause waits for open transactions, while all other clients wait already.
 pub const PATIENCE_SECONDS: u64 = 5;
 
@@ -23,6 +26,7 @@ const CONSOLE: &str = concat!(include_str!("../../env_or_file.sh"), include_str!
 /// What one PgBouncer reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Console {
+    /// If the admin console can be used, a fallback is the first one.
     pub pools: Vec<Pool>,
     /// Why its admin console cannot be used. The pools are then those of its configuration file.
     pub refusal: Option<String>,
@@ -40,6 +44,18 @@ pub struct Pool {
     /// Whether clients keep their server until they disconnect, so that a pause never completes.
     pub is_by_session: bool,
     pub is_paused: bool,
+}
+
+impl Pool {
+    /// Whether it takes the clients of all other databases. It can be paused only together with all pools.
+    pub fn is_fallback(&self) -> bool {
+        self.name == FALLBACK
+    }
+
+    /// The scripts take an empty name for all databases.
+    fn argument(&self) -> &str {
+        if self.is_fallback() { "" } else { &self.name }
+    }
 }
 
 /// The container of a pod that runs PgBouncer.
@@ -66,12 +82,10 @@ pub fn probe(container: &ContainerName) -> Probe {
 pub fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Console, String> {
     let text = format!("\n{}", stdout_of(outputs, pod, POOLER_PROBE)?);
     let section = |name: &str| text.split("\n== ").find_map(|part| part.strip_prefix(name)?.strip_prefix('\n'));
-    let mut rows =
-        section("databases").ok_or("unexpected output")?.lines().map(|line| line.split('\t').collect::<Vec<_>>());
-    let header = rows.next().unwrap_or_default();
     let default_mode = section("pool_mode").and_then(|line| line.split('\t').next()).unwrap_or_default();
     let are_all_paused = section("state").is_some_and(|state| state.lines().any(|line| line == "paused\tyes"));
-    let pool = |row: Vec<&str>| {
+    let pool = |header: &[&str], line: &str| {
+        let row: Vec<&str> = line.split('\t').collect();
         let cell = |title: &str| {
             row.get(header.iter().position(|one| *one == title)?).copied().filter(|cell| !cell.is_empty())
         };
@@ -80,12 +94,18 @@ pub fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Console, String> {
             name: one_line(name),
             host: one_line(cell("host").unwrap_or_default()),
             port: one_line(cell("port").unwrap_or("5432")),
-            database: one_line(cell("database").unwrap_or(name)),
+            database: one_line(cell("database").unwrap_or(if name == FALLBACK { "postgres" } else { name })),
             is_by_session: cell("pool_mode").unwrap_or(default_mode) == "session",
             is_paused: are_all_paused || cell("paused") == Some("1"),
         })
     };
-    Ok(Console { pools: rows.filter_map(pool).collect(), refusal: section("refusal").map(one_line) })
+    let table = |text: &str| {
+        let header: Vec<&str> = text.lines().take(1).flat_map(|line| line.split('\t')).collect();
+        text.lines().skip(1).filter_map(|line| pool(&header, line)).collect::<Vec<_>>()
+    };
+    let databases = section("databases").ok_or("unexpected output")?;
+    let pools = section("fallback").into_iter().chain([databases]).flat_map(table).collect();
+    Ok(Console { pools, refusal: section("refusal").map(one_line) })
 }
 
 /// Checks that the pools can be paused, and waits until they lead to a primary.
@@ -106,7 +126,7 @@ pub fn resume(pools: &[&Pool], has_new_address: bool) -> Operation {
 
 /// Ends the sessions of the clients of the pools.
 pub fn disconnect(pools: &[&Pool]) -> Operation {
-    DISCONNECT_POOLS.with(&pools.iter().map(|pool| pool.name.as_str()).collect::<Vec<_>>())
+    DISCONNECT_POOLS.with(&pools.iter().map(|pool| pool.argument()).collect::<Vec<_>>())
 }
 
 /// Whether an operation is one of the above.
@@ -115,8 +135,8 @@ pub fn is_operation(operation: &Operation) -> bool {
 }
 
 fn with_pools(definition: &Definition, first: &[&str], pools: &[&Pool]) -> Operation {
-    let pools = pools.iter().flat_map(|pool| [&pool.name, &pool.host, &pool.port, &pool.database]);
-    definition.with(&first.iter().copied().chain(pools.map(String::as_str)).collect::<Vec<_>>())
+    let pools = pools.iter().flat_map(|pool| [pool.argument(), &pool.host, &pool.port, &pool.database]);
+    definition.with(&first.iter().copied().chain(pools).collect::<Vec<_>>())
 }
 
 /// The command of an operation.

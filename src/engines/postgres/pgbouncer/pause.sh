@@ -14,14 +14,13 @@ echo $$ >"$marker"
 ) </dev/null >/dev/null 2>&1 3>&- 9<&- &
 # PAUSE interrupts logins to the server, and each failed one would block its pool for server_login_retry.
 attempt console 3 -c 'SET server_login_retry = 0'
+# Succeeds for the exit codes of `timeout` in GNU and in BusyBox, after which the pool stays paused, and if this step is repeated.
+was_paused() { case "$1 $answer" in 124* | 143* | *'already suspended/paused'*) ;; *) printf '%s\n' "$answer" >&2 && return 1 ;; esac }
 waiting=
 pause_pool() {
-  console "$patience" -c "PAUSE \"$1\"" &
+  { answer=$(console "$patience" -c "PAUSE ${1:+\"$1\"}" 2>&1) || was_paused $?; } &
   waiting="$waiting $!"
 }
-each_pool pause_pool "$@"
-for process in $waiting; do
-  # The exit codes of `timeout` in GNU and in BusyBox. The pool stays paused.
-  wait "$process" || case $? in 124 | 143) ;; *) failed ;; esac
-done
+each_name pause_pool "$@"
+for process in $waiting; do wait "$process" || failed; done
 ok

@@ -1,4 +1,4 @@
-# For scripts whose arguments end with pools, each as: name, host, port, database.
+# For scripts whose arguments end with pools, each as: name, host, port, database. If the first name is empty, it stands for all databases.
 log_in || failed "$refusal"
 # Calls the function $1 with each pool in the other arguments.
 each_pool() {
@@ -9,9 +9,11 @@ each_pool() {
     shift 4
   done
 }
+# The same for a function that sends a statement: one without a name applies to all.
+each_name() { if [ -z "$2" ]; then "$1" ''; else each_pool "$@"; fi; }
 # Succeeds if the address of a pool leads to a primary from this pod. Otherwise $answer has the reason.
 reaches_primary() {
-  target=$(printf '%s\n' "$configuration" | values_of "[databases] $1=")
+  target=$(printf '%s\n' "$configuration" | values_of "[databases] ${1:-*}=")
   user=$(option_of user "$target") password=$(option_of password "$target")
   if [ -z "$user" ]; then user=$(users | { read -r first _ || true; printf %s "$first"; }); fi
   if [ -z "$password" ]; then password=$(password_of "$user"); fi
@@ -28,9 +30,9 @@ reaches_primary() {
 # The file with the ID of the timer that may end the pause of these pools; beside it, one that exists if they were resumed too early.
 marker_of() { marker=$TMPDIR/kubectl-stateful-pause-$1; }
 # A pool is not paused after a restart of PgBouncer, or after the timer.
-resume_pool() { answer=$(console 3 -c "RESUME \"$1\"" 2>&1) || case $answer in *'not paused'* | *'no such database'*) ;; *) failed "$answer" ;; esac }
+resume_pool() { answer=$(console 3 -c "RESUME ${1:+\"$1\"}" 2>&1) || case $answer in *'not paused'* | *'no such database'*) ;; *) failed "$answer" ;; esac }
 release() {
-  each_pool resume_pool "$@"
+  each_name resume_pool "$@"
   console 3 -c "SET server_login_retry = '$login_retry'" >/dev/null
   rm -f "$marker"
 }

@@ -3,6 +3,11 @@ if log_in; then
   databases=$(console 3 -c 'SHOW DATABASES') && settings=$(console 3 -c 'SHOW CONFIG') || exit 1
   printf '== databases\n%s\n== pool_mode\n' "$databases"
   printf '%s\n' "$settings" | values_of "pool_mode$tab"
+  # The console lists only those databases of the fallback that have had a client.
+  printf '%s\n' "$configuration" | values_of '[databases] *=' | while read -r target; do
+    printf '== fallback\nname\thost\tport\tpool_mode\n*\t%s\t%s\t%s\n' \
+      "$(option_of host "$target")" "$(option_of port "$target")" "$(option_of pool_mode "$target")"
+  done
   # Older versions do not know the statement.
   echo '== state'
   console 3 -c 'SHOW STATE' 2>/dev/null || true

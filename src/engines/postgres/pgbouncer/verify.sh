@@ -1,9 +1,9 @@
 # Waits until pools lead to a primary. If they were resumed before that, they may have connections to a standby, which are replaced.
 marker_of "$1"
 each_pool reaches_primary "$@" || again "$answer"
-reconnect() { attempt console 3 -c "RECONNECT \"$1\""; }
+reconnect() { attempt console 3 -c "RECONNECT ${1:+\"$1\"}"; }
 if [ -e "$marker.early" ]; then
-  each_pool reconnect "$@"
+  each_name reconnect "$@"
   rm "$marker.early"
 fi
 ok
