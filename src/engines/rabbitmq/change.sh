@@ -23,6 +23,14 @@ forget() {
     *) exit_on_error $? "$output" ;;
   esac
 }
+# In 4.3, the node's part of the stream coordinator survives a reset. It is no member any more, and keeps the others from starting one.
+# A new one is no member either, but only for a moment.
+delete_stale_coordinator() {
+  attempt rabbitmqctl -q eval "Name = rabbit_stream_coordinator, Id = {Name, '$node'},
+    IsStale = fun() -> is_pid(rpc:call('$node', erlang, whereis, [Name], 3000)) andalso
+      case ra:members({Name, node()}) of {ok, Members, _} -> not lists:member(Id, Members); _ -> false end end,
+    IsStale() andalso timer:sleep(3000) == ok andalso IsStale() andalso ra:force_delete_server(coordination, Id)."
+}
 case $action in
 shrink)
   expect_no_output rabbitmq-queues -q shrink "$node" --errors-only
@@ -31,6 +39,7 @@ shrink)
 grow)
   expect_no_output rabbitmq-queues -q grow "$node" all --vhost-pattern "$1" --queue-pattern "$2" --errors-only
   shift 2
+  if [ $# -gt 0 ]; then delete_stale_coordinator; fi
   streams add_replica "$@"
   ;;
 drain | revive) attempt rabbitmq-upgrade -q -n "$node" "$action" ;;
