@@ -130,3 +130,16 @@ fn a_second_drain_names_the_node_that_is_still_cordoned() {
     let refused = scene.run(&["drain", "node-2", "--yes"]).expect_exit(4);
     assert!(refused.contains("db-2 is down while node-3 is cordoned") && !refused.contains("--allow"), "{refused:?}");
 }
+
+#[test]
+fn a_wait_ends_after_many_switchovers_but_not_after_many_crashes() {
+    let scene = postgres();
+    for (exit_code, expected) in [(0, 0), (1, 8)] {
+        let status = json!({
+            "name": "postgres", "ready": true, "restartCount": 5, "state": {"running": {"startedAt": "2100-01-01T00:00:01Z"}},
+            "lastState": {"terminated": {"exitCode": exit_code, "finishedAt": "2100-01-01T00:00:00Z"}},
+        });
+        scene.patch("pods/db-1", json!({"status": {"containerStatuses": [status]}}));
+        scene.run(&["status", "--wait", "--timeout", "1s"]).expect_exit(expected);
+    }
+}

@@ -60,7 +60,7 @@ pub(crate) fn pull_failure<'a>(index: &Index<'a>, pod: &'a Pod) -> Option<String
 }
 
 /// The recent failure of a probe of one of these kinds: `Liveness`, `Readiness`, `Startup`.
-pub(crate) fn probe_failure<'a>(index: &Index<'a>, pod: &'a Pod, kinds: [&str; 2]) -> Option<String> {
+pub(crate) fn probe_failure<'a>(index: &Index<'a>, pod: &'a Pod, kinds: &[&str]) -> Option<String> {
     newest(index, pod, |event| {
         event.reason == "Unhealthy"
             && kinds.iter().any(|kind| event.message.starts_with(kind))

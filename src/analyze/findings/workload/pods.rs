@@ -110,7 +110,7 @@ fn check_not_ready<'a>(
     let why = if is_node_down {
         NODE_REPORTED_DOWN.to_owned()
     } else {
-        let failure = evidence::probe_failure(context.index, pod, ["Readiness", "Startup"]);
+        let failure = evidence::probe_failure(context.index, pod, &["Readiness", "Startup"]);
         failure.filter(|_| ordinal.fails_readiness_probe()).unwrap_or_else(|| why.to_owned())
     };
     let finding = Finding::new(Severity::Warning, Code::PodNotReady, &ordinal.name, is_not_ready).evidence(why);
@@ -129,6 +129,13 @@ fn check_restart_loop<'a>(
 ) -> Option<Finding> {
     let container = state::crash_looping_container(pod, context.index.now())?;
     let end = state::last_end(container);
+    // Each switchover adds a clean shutdown to the count. So does a liveness probe, but that leaves an event.
+    let is_clean = end.is_some_and(|end| end.exit_code == 0)
+        && context.index.has_read(Resource::Events)
+        && evidence::probe_failure(context.index, pod, &["Liveness"]).is_none();
+    if is_clean && ordinal.is_ready() {
+        return None;
+    }
     let ending = end.map(|end| format!(", last {}", state::describe_exit(end))).unwrap_or_default();
     let ended = end.and_then(|end| context.index.seconds_since(end.at));
     let ago = ended.map(|seconds| format!(", {} ago", phrase::duration(seconds))).unwrap_or_default();
@@ -152,7 +159,7 @@ fn crash_reason<'a>(
     let log = context.index.log(pod, &container.name).filter(|log| !log.is_empty()).unwrap_or(&end.message);
     let is_stopped = STOPPED_EXIT_CODES.contains(&end.exit_code);
     let from_log = |line| format!("log: {line}");
-    match evidence::probe_failure(context.index, pod, ["Liveness", "Startup"]).filter(|_| is_stopped) {
+    match evidence::probe_failure(context.index, pod, &["Liveness", "Startup"]).filter(|_| is_stopped) {
         Some(probe) => evidence::known_error(engine, log, Relevance::Critical).map(from_log).or(Some(probe)),
         None => {
             evidence::known_error(engine, log, Relevance::LastLines).or_else(|| evidence::last_error(log)).map(from_log)
