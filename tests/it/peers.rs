@@ -175,6 +175,7 @@ fn a_ring_during_a_decommission() {
              unknown counts as unsafe
              - find the reason in the log of the database
                kubectl logs ca-2 -c main -n shop --tail 50
+             - if it is only slow, pass `--probe-timeout 30s`
 
     WARNING  keyspace k1 of statefulset/ca has replication factor 1
              rows are unavailable while their node is down, and lost if its volume
@@ -294,6 +295,7 @@ fn a_cluster_with_relocating_shards() {
              unknown counts as unsafe
              - find the reason in the log of the database
                kubectl logs os-2 -c main -n shop --tail 50
+             - if it is only slow, pass `--probe-timeout 30s`
 
       engine    OpenSearch 2.19.1 (image opensearch:2.19.1), cluster t green,
                 elected cluster manager os-1, 3 nodes, 12 shards
@@ -332,6 +334,7 @@ fn a_cluster_with_a_node_down() {
              unknown counts as unsafe
              - find the reason in the log of the database
                kubectl logs os-3 -c main -n shop --tail 50
+             - if it is only slow, pass `--probe-timeout 30s`
 
       engine    OpenSearch 2.19.1 (image opensearch:2.19.1), cluster t yellow,
                 elected cluster manager os-1, 2 nodes, 8 shards
@@ -371,6 +374,7 @@ fn a_cluster_without_a_quorum() {
               unknown counts as unsafe
               - find the reason in the log of the database
                 kubectl logs os-2 -c main -n shop --tail 50
+              - if it is only slow, pass `--probe-timeout 30s`
 
       engine    OpenSearch 2.19.1 (image opensearch:2.19.1), roles unknown: not
                 reported by os-2 and os-3, cluster t
