@@ -302,8 +302,8 @@ async fn every_plan_is_safe_after_crashes_and_changes_by_others() {
     println!("{cases} cases");
     assert!(failures.is_empty(), "{} cases failed:\n{}", failures.len(), failures.join("\n"));
     // The simulation has no revisions and drivers: `tests/scenes` has the four effects of rollouts, resizes and snapshots.
-    // Its servers keep no data on volumes: `tests/live/exchange.rs` kills the exchange at every step.
-    let effects = count_variants(include_str!("../../src/plan/effect.rs"), "Effect") - 5;
+    // Its servers keep no data on volumes: `tests/live/exchange.rs` kills the exchange at every step, and `pooler.rs` a pause.
+    let effects = count_variants(include_str!("../../src/plan/effect.rs"), "Effect") - 6;
     let stages = count_variants(include_str!("../../src/plan/relocation.rs"), "Stage");
     assert_eq!((cluster.applied_effects.take().len(), cluster.applied_stages.take().len()), (effects, stages));
 }
