@@ -92,22 +92,21 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         .chain(quorum_at_risk(remaining_nodes, "node"))
         .collect();
     let Some(admin) = request.admin(node) else { return Removal::refused(objections) };
-    let (shrink, after) = (request.when_safe(shrink(&admin, queues)), vec![forget(&admin)]);
+    let (shrink, after) = (shrink(&admin, queues), vec![forget(&admin)]);
     if !cluster.is_running(node) {
         let undo = Undo::Impossible { why: format!("{} is not running", request.name) };
         let stale_volume_reason =
             Some("a node that was removed while it was down does not start with its old data".to_owned());
-        return Removal {
-            objections,
-            before: vec![Step { undo, ..shrink }],
-            after,
-            stale_volume_reason,
-            ..Removal::default()
-        };
+        // 4.3 shrinks no queue of a node that is down, so that node is forgotten first.
+        let before = vec![
+            request.when_safe(Step { undo: undo.clone(), when: When::Always, ..forget(&admin) }),
+            Step { undo, when: When::UnlessApplied, ..shrink },
+        ];
+        return Removal { objections, before, after, stale_volume_reason, ..Removal::default() };
     }
     Removal {
         objections,
-        before: vec![shrink, request.when_safe(disconnect_clients(&admin)), request.when_safe(leave(&admin))],
+        before: vec![request.when_safe(shrink), request.when_safe(disconnect_clients(&admin)), request.when_safe(leave(&admin))],
         still_empty: Some(is_empty(&admin)),
         rejoined_when: vec![is_serving(&admin)],
         after,
