@@ -176,12 +176,12 @@ fn each_dependency_is_used_in_one_module() {
     report(&readers, "the current time is passed as a parameter");
 }
 
-/// Hardened images do not have them. The tools of Kafka need two of them anyway, and only awk can read the configuration of NATS.
+/// Hardened images do not have them. The tools of Kafka need two of them anyway.
 #[test]
 fn scripts_use_neither_grep_nor_sed_nor_awk() {
     let mut paths = Vec::new();
     find(&root().join("src/engines"), "sh", &mut paths);
-    paths.retain(|path| !path.parent().unwrap().ends_with("kafka") && !path.ends_with("nats/client.sh"));
+    paths.retain(|path| !path.parent().unwrap().ends_with("kafka"));
     assert!(paths.len() > 100);
     let mut offenders = Vec::new();
     for path in paths {

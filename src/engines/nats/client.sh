@@ -9,55 +9,59 @@ settings() {
     cmdline=$(tr '\0' '\n' 2>/dev/null <"$process/cmdline") || continue
     case ${cmdline%%
 *} in *nats-server) ;; *) continue ;; esac
-    file=$(printf '%s\n' "$cmdline" | sed -n -e '/^--*c\(onfig\)\{0,1\}$/{n;p;}' -e 's/^--*c\(onfig\)\{0,1\}=//p')
+    file= previous=
+    for word in $cmdline; do
+      case $previous in -c | --c | -config | --config) file=$word ;; esac
+      case $word in -c=* | --c=* | -config=* | --config=*) file=${word#*=} ;; esac
+      previous=$word
+    done
     case $file in '') ;; /*) cat "$file" ;; *) cat "$process/cwd/$file" ;; esac
     return
   done
 }
+# Moves the first word of $text to $word. Without quotes it ends at the pattern $1.
+take_word() {
+  case $text in
+    \"*) text=${text#?} && word=${text%%\"*} && text=${text#*\"} ;;
+    \'*) text=${text#?} && word=${text%%\'*} && text=${text#*\'} ;;
+    *) word=${text%%$1*} && text=${text#"$word"} ;;
+  esac
+}
+# Prints each value of a configuration after its path, in which blocks without a name are numbered: `/accounts/SYS/users/1/user admin`.
+# The format is a superset of JSON; unquoted values that start with $ are variables.
+flatten() {
+  path= key= blocks=0 end_of_key='[][:space:],;:={}[]' end_of_value='[][:space:],;}]'
+  while read -r text || [ -n "$text" ]; do
+    while [ -n "$text" ]; do
+      case ${key:+value}:$text in
+        :\#* | value:\#* | ://*) break ;;
+      esac
+      case $text in
+        [[:space:]:=]*) text=${text#?} ;;
+        [,\;]*) key= text=${text#?} ;;
+        \[* | \{*) blocks=$((blocks + 1)) && path=$path/${key:-$blocks} key= text=${text#?} ;;
+        \]* | \}*) path=${path%/*} key= text=${text#?} ;;
+        *)
+          if [ -z "$key" ]; then take_word "$end_of_key" && key=${word##*/} && continue; fi
+          written=$text
+          take_word "$end_of_value"
+          case $written in \$*) word=$(printenv "${word#?}" || printf %s "$word") ;; esac
+          printf '%s/%s %s\n' "$path" "$key" "$word"
+          key= ;;
+      esac
+    done
+  done
+}
 # Prints the CONNECT message for the first user of the system account that has a password. The password reaches only the server.
-# NATS configuration is a superset of JSON; unquoted values that start with $ are variables.
 login() {
-  settings | awk '
-    function take(pattern) {
-      if (!match(text, pattern)) return 0
-      word = substr(text, 1, RLENGTH)
-      text = substr(text, RLENGTH + 1)
-      return 1
-    }
-    function plain(word) { return word ~ /^["\047]/ ? substr(word, 2, length(word) - 2) : word }
-    function json(word) { gsub(/["\\]/, "\\\\&", word); return "\"" word "\"" }
-    BEGIN { quoted = "\"[^\"]*\"|\047[^\047]*\047" }
-    { text = text $0 "\n" }
-    END {
-      while (text != "") {
-        if (take("^[ \t\r\n,;]+") || take("^(#|//)[^\n]*")) continue
-        if (take("^[]}]")) { depth--; key = ""; continue }
-        if (key == "" && !is_list[depth] && take("^(" quoted "|[^] \t\r\n:={}[]+)[ \t\r\n]*[:=]?[ \t\r\n]*")) {
-          sub(/[ \t\r\n]*[:=]?[ \t\r\n]*$/, "", word)
-          key = plain(word)
-          continue
-        }
-        if (take("^[[{]")) {
-          path[depth + 1] = path[depth] (is_list[depth] ? "/" ++items[depth] : key == "" ? "" : "/" key)
-          is_list[++depth] = (word == "[")
-          items[depth] = 0
-          key = ""
-          continue
-        }
-        if (!take("^(" quoted "|[^] \t\r\n,;}]+)")) exit
-        if (word ~ /^\$/ && substr(word, 2) in ENVIRON) word = ENVIRON[substr(word, 2)]
-        value[path[depth] "/" key] = plain(word)
-        if (key ~ /^pass(word)?$/) users[++last] = path[depth]
-        key = ""
-      }
-      account = "/system_account" in value ? value["/system_account"] : "$SYS"
-      for (i = 1; i <= last; i++) if (index(users[i], "/accounts/" account "/users/") == 1) {
-        user = value[users[i] "/user"] value[users[i] "/username"]
-        password = value[users[i] "/password"] value[users[i] "/pass"]
-        printf "CONNECT {\"user\":%s,\"pass\":%s,\"verbose\":false,\"name\":\"kubectl-stateful\"}\r\n", json(user), json(password)
-        exit
-      }
-    }'
+  values=$(settings | flatten)
+  first() { printf '%s\n' "$values" | lines_like "$1" | head -n 1; }
+  account=$(first '*/system_account *') && account=${account#* }
+  password=$(first "*/accounts/${account:-\$SYS}/users/*/pass*")
+  if [ -z "$password" ]; then return; fi
+  path=${password%% *}
+  user=$(first "${path%/*}/user*")
+  printf 'CONNECT {"user":"%s","pass":"%s","verbose":false,"name":"kubectl-stateful"}\r\n' "$(escaped "${user#* }")" "$(escaped "${password#* }")"
 }
 # Sends a request as the system account and prints the response, which is one line.
 request() { # SUBJECT [TEXT]

@@ -135,3 +135,20 @@ fn a_server_whose_list_of_accounts_is_cut_off_is_not_empty() {
         judge(&ENGINE, &ALL.map(pod), &outputs, &EngineCheck::new("empty", &[("pod", "nats-3"), ("id", "nats-3")], ""));
     assert_eq!(verdict, Verdict::unknown("the server lists only 0 of 1 streams"));
 }
+
+#[test]
+fn the_login_is_that_of_the_system_account_in_either_format_of_the_configuration() {
+    let script = format!("{}\nconfig=$1\nsettings() {{ printf %s \"$config\"; }}\nlogin", include_str!("client.sh"));
+    let login = |config: &str| {
+        let argv = crate::engine::script::probe_argv(&script, &[config]);
+        let output = std::process::Command::new(&argv[0]).args(&argv[1..]).env("SECRET", r#"a"b"#).output().unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let plain = "cluster { routes = [nats://a:6222, nats://b:6222] } # }\n// {\naccounts {\n\
+                 APP { users: [{user: app, pass: x}] }\n $SYS { users = [ {nkey: U}, { user: admin; password: $SECRET } ] } }";
+    let json = r#"{"accounts": {"OPS": {"users": [{"pass": 'a"b', "username": "admin"}]}}, "system_account": "OPS"}"#;
+    for config in [plain, json] {
+        assert!(login(config).starts_with(r#"CONNECT {"user":"admin","pass":"a\"b","#), "{}", login(config));
+    }
+    assert_eq!(login("accounts { APP { users: [{user: app, pass: x}] } }"), "");
+}
