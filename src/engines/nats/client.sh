@@ -45,7 +45,7 @@ flatten() {
           if [ -z "$key" ]; then take_word "$end_of_key" && key=${word##*/} && continue; fi
           written=$text
           take_word "$end_of_value"
-          case $written in \$*) word=$(printenv "${word#?}" || printf %s "$word") ;; esac
+          case $written in \$*) value=$(env | values_of "${word#?}=") && word=${value:-$word} ;; esac
           printf '%s/%s %s\n' "$path" "$key" "$word"
           key= ;;
       esac
