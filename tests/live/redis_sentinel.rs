@@ -4,7 +4,9 @@ use serde_json::Value;
 
 use crate::redis::{WRITERS, has_master, redis_cli};
 use crate::restart::restart;
-use crate::support::{Namespace, Running, codes, eventually, finding, in_turns, proves, with_read_set, workload};
+use crate::support::{
+    Namespace, Running, codes, eventually, finding, in_turns, proves, row, short, with_read_set, workload,
+};
 
 /// Returns a field of the master, as the sentinel of a pod reports it.
 fn sentinel(namespace: &Namespace, pod: &str, field: &str) -> String {
@@ -116,6 +118,9 @@ fn members_that_announce_services_and_ignore_the_lag_switch_over() {
         "-h $(redis-cli -h node-2.node -p 26379 SENTINEL GET-MASTER-ADDR-BY-NAME mymaster 2>/dev/null | head -n 1)";
     let loops = WRITERS.begin(&namespace, "node-0", master, &members);
     namespace.changes(&["promote", "node", "--to", "node-1", "--yes"]);
+    // The sentinels have not read the run ID of the new master yet.
+    let report = namespace.report("node", &[]);
+    assert_eq!(row(&report, "node-2")["safe"]["answer"], "yes", "{}", short(&report));
     loops.until_written(20);
     assert!(redis_cli(&namespace, "node-0", "CONFIG GET min-replicas-max-lag").ends_with("\n0"));
     proves(loops.end_without_loss("node-1", &members, &|pod| WRITERS.read(&namespace, pod)));

@@ -190,17 +190,23 @@ fn a_configured_quorum_counts_if_it_is_more_than_the_majority() {
 
 #[test]
 fn a_new_sentinel_counts_only_once_it_has_reached_the_master() {
-    let restart = |runid: &'static str| {
+    let restart = |runid: &'static str, info_age_ms: u32| {
         let scene = on_three_nodes(include_str!("../cluster/workloads/redis-sentinel.yaml"));
         scene.exec(move |_, call| {
             let state = Servers { master: Some(0), ..Servers::default() }.state(call);
             let is_new = call.pod == "node-2" && call.args() == ["sentinel"];
-            prints(if is_new { state.replace("5652f93686637ab3143458067a7a6b34952f8269", runid) } else { state })
+            // The first value of a field counts.
+            let fields = format!("{runid}\ninfo-refresh\n{info_age_ms}");
+            prints(if is_new { state.replace("5652f93686637ab3143458067a7a6b34952f8269", &fields) } else { state })
         });
         scene.run(&["restart", "node-1", "--dry-run"])
     };
-    restart("1").expect_exit(0);
-    assert!(restart("").expect_exit(4).contains("1 of 3 sentinels would remain"));
+    restart("1", 0).expect_exit(0);
+    // Right after a failover.
+    restart("", 9390).expect_exit(0);
+    for info_age_ms in [0, 60_000] {
+        assert!(restart("", info_age_ms).expect_exit(4).contains("1 of 3 sentinels would remain"));
+    }
 }
 
 #[test]

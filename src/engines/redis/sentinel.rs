@@ -8,6 +8,9 @@ use super::topology::{ProbedPod, ProbedPods};
 use crate::engine::answer::{self, one_line};
 use crate::model::{Known, Part, PartCopy, Pod, ProbeOutput};
 
+/// A sentinel sends `INFO` to its master every 10 s.
+const MAX_INFO_AGE_MS: u64 = 12_000;
+
 /// A master that a sentinel monitors. Usually there is only one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct MonitoredMaster {
@@ -77,7 +80,7 @@ fn monitored(parts: &BTreeMap<&str, &str>, at: &str) -> Result<Vec<MonitoredMast
         Some(MonitoredMaster {
             name: name.to_owned(),
             master: record.address()?,
-            has_reached_master: record.text("runid") != Some(""),
+            has_reached_master: record.has_answered(),
             quorum: record.text("quorum")?.parse().ok()?,
             failover_in_progress: record.text("flags")?.split(',').any(|flag| flag.starts_with("failover")),
             replicas: addresses(part("replicas", name)?)?,
@@ -125,6 +128,12 @@ struct Record<'a>(Vec<(&'a str, &'a str)>);
 impl<'a> Record<'a> {
     fn text(&self, name: &str) -> Option<&'a str> {
         self.0.iter().find(|(key, _)| *key == name).map(|(_, value)| *value)
+    }
+
+    /// A failover clears the run ID until the next `INFO`, but keeps the age of the last one. Without any, that age is 0.
+    fn has_answered(&self) -> bool {
+        let age_ms = self.text("info-refresh").and_then(|age| age.parse().ok());
+        self.text("runid") != Some("") || age_ms.is_some_and(|age| (1..=MAX_INFO_AGE_MS).contains(&age))
     }
 
     fn address(&self) -> Option<Address> {
