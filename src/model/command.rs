@@ -95,7 +95,7 @@ pub enum Change {
     /// Removes a pod without its kubelet.
     ForceDeletePod(PodName),
     /// Deletes the pods of a proxy, by their label selector.
-    RestartProxy(String),
+    RestartProxy(BTreeMap<String, String>),
     /// Creates the pod `to` from the manifest of another member, in the place of a controller that waits.
     CopyPod {
         namespace: Namespace,
@@ -306,7 +306,7 @@ impl Change {
             |field: &str| format!(r#"{{"spec":{{"persistentVolumeClaimRetentionPolicy":{{"{field}":"Retain"}}}}}}"#);
         match self {
             Self::DeletePod(pod) => command("delete pod {}", &[pod]),
-            Self::RestartProxy(selector) => command("delete pods -l {}", &[selector]),
+            Self::RestartProxy(selector) => format!("delete pods -l {}", selector.iter().map(pair).join(",")),
             Self::ForceDeletePod(pod) => command("delete pod {} --force", &[pod]),
             Self::CopyPod { namespace, from, to, ordinal } => command(
                 r#"get pod {} -n {} -o yaml | sed -E '/^  nodeName:/d; s/(ame: [a-z0-9.-]*){}$/\1{}/; s/(pod-index:).*/\1 "{}"/' | kubectl create -f -"#,

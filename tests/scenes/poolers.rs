@@ -72,9 +72,15 @@ fn a_snapshot_keeps_the_pooler() {
 fn a_database_is_not_healthy_if_no_write_passes_pgpool() {
     let codes_with = |answer: fn() -> Option<crate::exec::Answer>| {
         let scene = postgres();
-        scene.add("services", json!({"metadata": {"name": "db-pgpool"}, "spec": {"selector": {"app": "pgpool"}}}));
+        scene.add(
+            "services",
+            json!({"metadata": {"name": "db-pgpool"}, "spec": {"selector": {"app": "pgpool", "release": "db"}}}),
+        );
         scene.exec(move |_, call| if call.args() == ["db-pgpool"] { answer() } else { postgres_answer(call, &[]) });
-        codes(&scene.status("db")).contains(&"pooler-misrouted")
+        let report = scene.status("db");
+        let is_reported = codes(&report).contains(&"pooler-misrouted");
+        assert_eq!(report.to_string().contains("kubectl delete pods -l app=pgpool,release=db -n "), is_reported);
+        is_reported
     };
     assert!(codes_with(|| prints("t")));
     assert!(codes_with(|| exits(2, "psql: error: connection to server at \"db-pgpool\" failed: timeout expired")));

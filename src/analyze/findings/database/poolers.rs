@@ -77,10 +77,9 @@ fn find_broken_proxy(context: &SetContext<'_>, primary: &PodName) -> Option<Find
     let predicate = format!("passes no writes to the primary, {primary}");
     let finding =
         Finding::new(Severity::Critical, Code::PoolerMisrouted, Subject::Service(service.to_owned()), predicate);
-    let labels = &context.index.service(context.namespace(), service)?.selector;
-    let selector = labels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",");
+    let selector = &context.index.service(context.namespace(), service)?.selector;
     // An empty selector would select the members too.
-    let restart = (!selector.is_empty()).then(|| context.change(Change::RestartProxy(selector)));
+    let restart = (!selector.is_empty()).then(|| context.change(Change::RestartProxy(selector.clone())));
     let action = "unless a failover has just begun, restart Pgpool-II, so that it looks for the primary again";
     Some(finding.evidence(why).why("its clients cannot write").option(action, restart))
 }
