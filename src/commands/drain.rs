@@ -112,7 +112,10 @@ pub(super) async fn drain(
     // Until the cordon, other pods may have been scheduled there.
     require_none(&command.remaining().await?, settings).map_err(|failure| {
         let again = format!("when they can leave, run `{}` again", command.command_line());
-        failure.hint(again).hint(format!("or start the stopped members with `{}`", kubectl("uncordon {}", &[node])))
+        let mut members = outline.databases.iter().flat_map(|database| &database.members);
+        let has_stopped = members.any(|one| matches!(one.way, Way::Stop | Way::Stopped) && one.objections.is_empty());
+        let start = format!("or start the stopped members with `{}`", kubectl("uncordon {}", &[node]));
+        if has_stopped { failure.hint(again).hint(start) } else { failure.hint(again) }
     })?;
     command.report(&outline, started.elapsed())
 }

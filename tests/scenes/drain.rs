@@ -129,6 +129,17 @@ fn a_second_drain_names_the_node_that_is_still_cordoned() {
     scene.run(&["drain", "node-3", "--yes"]).expect_exit(0);
     let refused = scene.run(&["drain", "node-2", "--yes"]).expect_exit(4);
     assert!(refused.contains("db-2 is down while node-3 is cordoned") && !refused.contains("--allow"), "{refused:?}");
+    assert!(!refused.contains("uncordon node-2"), "{refused:?}");
+}
+
+#[test]
+fn a_wait_ends_while_a_member_runs_on_a_cordoned_node() {
+    let scene = with_scheduler(postgres());
+    scene.patch("nodes/node-3", json!({"spec": {"unschedulable": true}}));
+    scene.run(&["status", "--check"]).expect_exit(8);
+    scene.run(&["status", "--wait", "--timeout", "1s"]).expect_exit(0);
+    scene.run(&["drain", "node-3", "--yes"]).expect_exit(0);
+    scene.run(&["status", "--wait", "--timeout", "1s"]).expect_exit(8);
 }
 
 #[test]

@@ -76,6 +76,10 @@ impl StatusView<'_> {
             let mut report = Report::of_database(&reports).into_owned();
             // No wait mends a precaution, and a drain causes some: members that moved now share a node.
             report.findings.retain(|finding| !finding.code.is_precaution() || finding.code == Code::NotRead);
+            // A partial drain leaves members running on its cordoned node, and continues only after this wait.
+            if report.head.ready == report.head.replicas {
+                report.findings.retain(|finding| finding.code != Code::VolumeNodeCordoned);
+            }
             let why = report.doubt().or_else(|| self.situation(snapshot, first)?.out_of_sync());
             let (namespace, name) = (&first.meta.namespace, first.database_name());
             let status = || format!("`{}` shows what to do", kubectl("stateful status {} -n {}", &[&name, namespace]));
