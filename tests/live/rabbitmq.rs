@@ -187,9 +187,14 @@ fn nodes_are_down(namespace: &Namespace) {
     assert!(done.combined().contains("stateful scale-up mq --by 1"), "{done:?}");
     has(namespace, "mq-1", 0..300);
     namespace.kubectl(&["scale", "statefulset/mq", "--replicas", "3"]).ok();
-    eventually("a node that does not start", || {
+    let is_4_0 = namespace.kubectl(&["logs", "mq-0"]).ok().contains("RabbitMQ 4.0.");
+    // 4.0 does not start; 4.3 joins as a new node.
+    let outcome = if is_4_0 { "inconsistent_cluster" } else { "Server startup complete" };
+    eventually("a node that has read its old volume", || {
         let log = namespace.kubectl(&["logs", "mq-2"]).combined();
-        if log.contains("inconsistent_cluster") { Ok(()) } else { Err(log) }
+        if log.contains(outcome) { Ok(()) } else { Err(log) }
     });
-    proves("a node that is down is removed from the cluster, and does not start on its old volume, as the plan says");
+    assert_eq!([online(namespace, "orders"), online(namespace, "log")], ["mq-0 mq-1"; 2]);
+    has(namespace, "mq-1", 0..300);
+    proves("a node that is down is removed from the cluster, and cannot use its old data, as the plan says");
 }

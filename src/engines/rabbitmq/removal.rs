@@ -1,7 +1,7 @@
 //! Removes a node: first its queue replicas, then its clients, then the node itself.
 //!
 //! The replicas come first because maintenance mode stops them: a queue with two replicas would lose its quorum. The node is also
-//! reset, because a node that was only forgotten does not start with its old data; after the reset it can join again as a new node.
+//! reset, because a node that was only forgotten cannot use its old data; after the reset it can join again as a new node.
 
 use serde::{Deserialize, Serialize};
 
@@ -106,7 +106,11 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     }
     Removal {
         objections,
-        before: vec![request.when_safe(shrink), request.when_safe(disconnect_clients(&admin)), request.when_safe(leave(&admin))],
+        before: vec![
+            request.when_safe(shrink),
+            request.when_safe(disconnect_clients(&admin)),
+            request.when_safe(leave(&admin)),
+        ],
         still_empty: Some(is_empty(&admin)),
         rejoined_when: vec![is_serving(&admin)],
         after,

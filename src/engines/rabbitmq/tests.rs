@@ -133,7 +133,7 @@ fn queue_replicas_are_removed_before_maintenance_mode_stops_them() {
 fn a_node_that_is_down_is_only_forgotten_and_cannot_reuse_its_volume() {
     let outputs = answers("cluster_status-one-down", "queues-one-down", 2);
     let removal = removal(&ENGINE, &pods(), &outputs, "mq-2", &["mq-0", "mq-1"]);
-    assert_eq!((removal.before.len(), removal.after.len(), removal.drains_data), (1, 1, false));
+    assert_eq!((removal.before.len(), removal.after.len(), removal.drains_data), (2, 1, false));
     assert!(removal.stale_volume_reason.is_some() && matches!(removal.before[0].undo, Undo::Impossible { .. }));
 }
 
