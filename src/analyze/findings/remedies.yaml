@@ -332,7 +332,7 @@
     - look at the steps of the run => stateful history {set} -n {ns}
 - codes: [credentials-missing]
   engines: [redis]
-  why: changes are refused until the container has the password in REDIS_PASSWORD or VALKEY_PASSWORD
+  why: changes are refused until the container has the password in REDIS_PASSWORD or VALKEY_PASSWORD; docs/engines/redis.md has the values for the Valkey chart
 - codes: [credentials-missing]
   engines: [mysql, mariadb]
   why: changes are refused until the container has the password of root in MYSQL_ROOT_PASSWORD
