@@ -13,11 +13,16 @@ const TRANSACTION: &str = r"INSERT INTO pooled VALUES (1);\n\\sleep 100 ms\n";
 fn start_pooler(namespace: &Namespace, changes: &[(&str, &str)]) {
     load_image("pgbouncer:1");
     namespace.apply(&changes.iter().fold(workload("pgbouncer"), |manifest, (from, to)| manifest.replace(from, to)));
-    let variables =
-        ["--env=PGHOST=pool", "--env=PGPORT=6432", "--env=PGUSER=postgres", "--env=PGPASSWORD=not-a-secret"];
+    namespace.kubectl(&["rollout", "status", "deployment/pool"]).ok();
+    start_clients(namespace, "pool");
+}
+
+/// Starts the pod for the clients of the pooler behind a Service.
+fn start_clients(namespace: &Namespace, service: &str) {
+    let host = format!("--env=PGHOST={service}");
+    let variables = [&host, "--env=PGPORT=6432", "--env=PGUSER=postgres", "--env=PGPASSWORD=not-a-secret"];
     let run = ["run", "app", "--image=docker.io/library/postgres:17"];
     namespace.kubectl(&[&run[..], &variables, &["--command", "--", "sleep", "infinity"]].concat()).ok();
-    namespace.kubectl(&["rollout", "status", "deployment/pool"]).ok();
     namespace.kubectl(&["wait", "pod/app", "--for=condition=Ready"]).ok();
     eventually("a write through the pooler", || {
         let created = namespace.exec("app", &["psql", "-c", "CREATE TABLE pooled (n int)"]);
@@ -157,10 +162,13 @@ fn no_transaction_fails_in_the_restart_of_an_only_member() {
 fn no_transaction_fails_in_a_switchover_of_patroni() {
     let namespace = Namespace::new("pooled-patroni");
     namespace.start(&workload("patroni"), "pat", 3);
-    start_pooler(&namespace, &[("db-rw", "pat")]);
+    // As in charts, the first user is an admin that the server does not have.
+    let users = ("txt: |\n", "txt: |\n    \"console\" \"other\"\n");
+    start_pooler(&namespace, &[("db-rw", "pat"), ("admin_users = postgres", "admin_users = console"), users]);
     for _ in 0..2 {
         without_an_error(&namespace, || namespace.changes(&["promote", "pat", "--yes"]).stdout);
     }
+    assert!(!namespace.kubectl(&["logs", "statefulset/pat", "--all-pods"]).ok().contains("user \"console\""));
 }
 
 #[test]
@@ -177,4 +185,47 @@ fn a_fallback_holds_the_first_client_of_a_database() {
     sh(namespace, "psql -d unused -c 'CREATE TABLE written ()'");
     assert_restored(namespace);
     proves("the first client of a database waited for the switchover");
+}
+
+#[test]
+fn a_sidecar_disconnects_its_clients_from_the_old_primary() {
+    load_image("pgbouncer:1");
+    // db-0 has a pool with a name, the others only the fallback.
+    let sidecar = r#"      - name: pool
+        image: docker.io/local/pgbouncer:1
+        imagePullPolicy: IfNotPresent
+        command: [bash, -c]
+        args:
+        - |
+          if [ $HOSTNAME = db-0 ]; then name=postgres; else name='*'; fi
+          sed "s/postgres = host=db-rw/$name = host=127.0.0.1/" /etc/pgbouncer/pgbouncer.ini >/tmp/pgbouncer.ini
+          exec pgbouncer /tmp/pgbouncer.ini
+        volumeMounts: [{name: pool, mountPath: /etc/pgbouncer}]
+      volumes:
+      - {name: pool, secret: {secretName: pool}}
+"#;
+    let db = Database::install(POSTGRES, "sidecar", |namespace| {
+        namespace.apply(workload("pgbouncer").split("---").next().expect("the Secret"));
+        let manifest = workload("postgres").replace("port: 5432}]", "port: 5432}, {name: pool, port: 6432}]");
+        namespace.apply(&manifest.replace("      volumes:\n", sidecar));
+    });
+    let namespace = &db.namespace;
+    start_clients(namespace, "db-rw");
+    for (from, to) in [(0, 1), (1, 0)] {
+        // An idle session, which has no connection to the server that its shutdown could end.
+        let session =
+            "echo 'SELECT 1;'; until [ -e switched ]; do sleep 0.1; done; echo 'INSERT INTO pooled VALUES (1);'";
+        sh(
+            namespace,
+            &format!("cd /tmp; rm -f switched ended; exec >session 2>&1; (({session}) | psql; touch ended) &"),
+        );
+        sh(namespace, "until grep -q row /tmp/session; do sleep 0.1; done");
+        db.run(&format!("promote SET --to {to}"));
+        let seen = sh(namespace, "cd /tmp; touch switched; until [ -e ended ]; do sleep 0.1; done; cat session");
+        assert!(seen.contains("connection to server was lost") && !seen.contains("read-only"), "{seen}");
+        sh(namespace, "timeout 20 psql -c 'INSERT INTO pooled VALUES (1)'");
+        let of_old = sh(namespace, &format!("timeout 20 psql -h db-{from}.db -Atc 'SELECT pg_is_in_recovery()'"));
+        assert_eq!(of_old.trim(), "t");
+        proves(format!("the sidecar of db-{from} disconnected an idle client, and serves new ones"));
+    }
 }

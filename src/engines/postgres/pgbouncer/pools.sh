@@ -11,21 +11,33 @@ each_pool() {
 }
 # The same for a function that sends a statement: one without a name applies to all.
 each_name() { if [ -z "$2" ]; then "$1" ''; else each_pool "$@"; fi; }
+# Prints the users to try on the server: the first of the auth_file that is no admin, then the first admin, who may exist only in PgBouncer.
+server_users() {
+  users | {
+    first_other='' first_admin=''
+    while read -r listed _; do
+      case " $admins " in *" $listed "*) first_admin=${first_admin:-$listed} ;; *) first_other=${first_other:-$listed} ;; esac
+    done
+    printf %s "${first_other:+$first_other }$first_admin"
+  }
+}
 # Succeeds if the address of a pool leads to a primary from this pod. Otherwise $answer has the reason.
 reaches_primary() {
   target=$(printf '%s\n' "$configuration" | values_of "[databases] ${1:-*}=")
-  user=$(option_of user "$target") password=$(option_of password "$target")
-  if [ -z "$user" ]; then user=$(users | { read -r first _ || true; printf %s "$first"; }); fi
-  if [ -z "$password" ]; then password=$(password_of "$user"); fi
-  answer=$(PGPASSWORD=$password psql -XAtqw -h "$2" -p "$3" -U "${user:-$admin}" -d "$4" -c 'SELECT pg_catalog.pg_is_in_recovery()' 2>&1) || true
-  case $answer in
-    f) return ;;
-    t) answer="$2 leads to a standby" ;;
-    *'the database system is'*) ;;
-    # Without a login the role is unknown. A second is enough for a Service to follow.
-    *FATAL:* | *'no password supplied'*) sleep 1 && return ;;
-  esac
-  return 1
+  logins=$(option_of user "$target") password=$(option_of password "$target")
+  if [ -z "$logins" ]; then logins=$(server_users); fi
+  for user in ${logins:-$admin}; do
+    answer=$(PGPASSWORD=${password:-$(password_of "$user")} psql -XAtqw -h "$2" -p "$3" -U "$user" -d "$4" -c 'SELECT pg_catalog.pg_is_in_recovery()' 2>&1) || true
+    case $answer in
+      f) return ;;
+      t) answer="$2 leads to a standby" ;;
+      *'the database system is'*) ;;
+      *FATAL:* | *'no password supplied'*) continue ;;
+    esac
+    return 1
+  done
+  # Without a login the role is unknown. A second is enough for a Service to follow.
+  sleep 1
 }
 # The file with the ID of the timer that may end the pause of these pools; beside it, one that exists if they were resumed too early.
 marker_of() { marker=$TMPDIR/kubectl-stateful-pause-$1; }
