@@ -147,9 +147,10 @@ impl From<ArchiveError> for Failure {
     fn from(error: ArchiveError) -> Self {
         let message = error.to_string();
         match error {
-            ArchiveError::Unreadable { .. } | ArchiveError::TooLarge { .. } | ArchiveError::Duplicate { .. } => {
-                Self::new(FailureKind::Unreachable, message)
-            }
+            ArchiveError::Unreadable { .. }
+            | ArchiveError::TooLarge { .. }
+            | ArchiveError::TooMany { .. }
+            | ArchiveError::Duplicate { .. } => Self::new(FailureKind::Unreachable, message),
             ArchiveError::Malformed { .. } | ArchiveError::NoStatefulSets { .. } => {
                 Self::new(FailureKind::Unreachable, message).hint(
                     "create a valid file with `kubectl stateful snapshot -A > dump.json`, \

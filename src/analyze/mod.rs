@@ -22,16 +22,19 @@ pub(crate) use facts::reach::volume_nodes_hint;
 pub(crate) use facts::role_reset::is_for_primary;
 pub(crate) use facts::route::{POD_NAME_LABEL, is_for_writes, is_primary_label, is_replica_label};
 pub(crate) use facts::state::{broken_reason, start_failure};
-pub use findings::evidence::{crashed_containers, has_troubled_pod};
 
 use itertools::Itertools;
 
-use crate::model::{Finding, NodeName, Pod, Recognised, Snapshot, Topology, Uid, Workload};
+use crate::model::{
+    ContainerName, Finding, NodeName, Phase, Pod, Probe, Recognised, Snapshot, Topology, Uid, Workload,
+};
 use facts::context::{DatabaseContext, SetContext};
 use facts::index::Index;
 use facts::leadership::ReplicationState;
 use facts::safety::SafetyCheck;
+use facts::state::crash_looping_container;
 use facts::{Facts, copies, ephemeral, head, members, revisions, rows, verdict};
+use findings::evidence;
 use report::Report;
 
 /// Options of the user that change the findings.
@@ -60,6 +63,48 @@ pub fn members_on<'a>(snapshot: &'a Snapshot, node: &NodeName) -> Vec<(&'a Workl
     };
     let members = snapshot.workloads.iter().flat_map(|set| index.members(set).into_iter().map(move |pod| (set, pod)));
     members.filter(|(set, pod)| pod.node.as_ref().map_or_else(|| is_pinned(set, pod), |own| own == node)).collect()
+}
+
+/// A container whose log may explain a finding.
+pub struct Witness {
+    pub pod: Pod,
+    pub container: ContainerName,
+    /// Whether the log is that of its previous instance.
+    pub is_previous: bool,
+    /// Prints the log file of its server, if that may have one and can be queried.
+    pub file: Option<Probe>,
+}
+
+/// For each database with a present problem: the containers whose logs may explain it, those of the causes first.
+pub fn witnesses(snapshot: &Snapshot, criteria: &Criteria) -> Vec<Vec<Witness>> {
+    let index = Index::new(snapshot);
+    let of_database = |sets: Vec<&Workload>| {
+        let database = DatabaseContext::new(&index, &sets);
+        let (recognised, topology) = members::read(&database, criteria);
+        let facts = analyse(&database, &recognised, topology, criteria).sets;
+        let acute = facts
+            .iter()
+            .flat_map(|set| &set.findings)
+            .filter(|one| one.is_acute())
+            .sorted_by_key(|one| !one.is_cause());
+        // Events show whether a probe causes the clean restarts of a ready pod.
+        (acute.len() > 0 || database.pods().any(|pod| crash_looping_container(pod, index.now()).is_some()))
+            .then_some(())?;
+        let members = acute.flat_map(|one| evidence::witnesses(&database, one)).unique_by(|(_, member)| &member.name);
+        let witnesses = members.filter_map(|(set, member)| {
+            let (pod, container) = (member.pod?, evidence::container(set, member, &recognised.engine)?);
+            let crashes = crash_looping_container(pod, index.now()).is_some();
+            let is_queried = !crashes && index.outputs(pod).any(|output| output.obstacle.is_none());
+            Some(Witness {
+                pod: pod.clone(),
+                container: container.name.clone(),
+                is_previous: crashes && !matches!(container.now, Phase::Ended(_)),
+                file: crate::engines::by_name(&recognised.engine)?.log_probe(&container.name).filter(|_| is_queried),
+            })
+        });
+        Some(witnesses.collect())
+    };
+    snapshot.databases().into_iter().filter_map(of_database).collect()
 }
 
 /// Analyses the databases of a snapshot one at a time, so that not all reports are in memory at once.
@@ -123,6 +168,7 @@ fn analyse(
     };
     let mut sets: Vec<Facts> = database.sets.iter().map(of_set).collect();
     findings::causes::link(database, &topology, &mut sets);
+    findings::runs::attribute(database, &mut sets);
     let verdict = verdict::describe(database, &topology, &replication, &sets);
     for set in &mut sets {
         set.head.verdict = verdict.clone();

@@ -1,6 +1,9 @@
 //! Writes snapshots to files, as a Kubernetes List, and reads them or the output of kubectl.
 
+mod documents;
 mod encoding;
+mod files;
+mod gaps;
 mod read;
 
 use jiff::Timestamp;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::{Cluster, ClusterError};
 use crate::model::{ContainerName, Namespace, Pod};
 
-/// The number of lines.
-const LINES: u32 = 50;
+/// The number of lines: a stack trace and a shutdown may follow the error.
+const LINES: u32 = 200;
 
 /// The limit of the response. The kubelet cuts the newest lines, which matter most, so it is far above their usual size.
 const MAX_BYTES: u32 = 256 << 10;

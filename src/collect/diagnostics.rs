@@ -1,24 +1,31 @@
-//! The events, logs and objects that explain why a pod does not run. They are read only if there is such a pod.
+//! The events, logs and objects that explain a problem. They are read only if there is one.
+
+use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
 
 use super::migration::{read_attachments, read_unreachable_nodes};
 use super::{Collected, Keep, read};
-use crate::analyze::{crashed_containers, has_troubled_pod};
+use crate::analyze::{Criteria, Witness, witnesses};
 use crate::cluster::{Cluster, ClusterError, Filter, Scope};
-use crate::model::{Autoscaler, ContainerLog, Gap, Phase, Resource};
+use crate::model::{Answer, Autoscaler, ContainerLog, Gap, Resource};
 use crate::wire;
 
-/// The logs of so many containers of a StatefulSet are read: members usually crash for the same reason.
-const MAX_LOGS: usize = 3;
+/// The logs of so many members of a database are read: they usually fail for the same reason.
+const MAX_LOGS_EACH: usize = 5;
+
+/// The same for all databases together.
+const MAX_LOGS: usize = 100;
+
+const FILE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How many logs are requested at the same time.
 const MAX_CONCURRENT_LOGS: usize = 16;
 
-/// What is read about pods that do not run.
+/// What is read about members with a problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Diagnostics {
-    /// VolumeAttachments, and the events of autoscalers.
+    /// VolumeAttachments, NetworkPolicies, and the events of autoscalers.
     Objects,
     /// Also the output of containers: their logs, and the events of pods, which quote probes.
     WithOutput,
@@ -31,6 +38,7 @@ pub enum Diagnostics {
 pub async fn read_diagnostics(
     cluster: &Cluster,
     scope: &Scope,
+    criteria: &Criteria,
     diagnostics: Diagnostics,
     keep: Keep,
     collected: &mut Collected,
@@ -42,7 +50,8 @@ pub async fn read_diagnostics(
         let events = read::<wire::Event>(cluster, scope, Filter { labels: None, fields }, keep).await;
         collected.merge_or_record_gap(Resource::Events, events)?;
     }
-    if !has_troubled_pod(&collected.snapshot) {
+    let witnesses = witnesses(&collected.snapshot, criteria);
+    if witnesses.is_empty() {
         return Ok(());
     }
     // An empty list is not "none": the gaps of skipped lists are removed only for those that are read now.
@@ -55,24 +64,38 @@ pub async fn read_diagnostics(
         unskip(collected, &[Resource::Heartbeats, Resource::StrandedPods]);
         read_unreachable_nodes(cluster, keep, collected).await?;
     }
+    let policies = read::<wire::NetworkPolicy>(cluster, scope, Filter::default(), keep).await;
+    collected.merge_or_record_gap(Resource::NetworkPolicies, policies)?;
     if diagnostics == Diagnostics::WithOutput {
         let warnings = Filter { labels: None, fields: Some("involvedObject.kind=Pod,type=Warning") };
         let events = read::<wire::Event>(cluster, scope, warnings, keep).await;
         unskip(collected, &[Resource::Events]);
         collected.merge_or_record_gap(Resource::Events, events)?;
-        read_logs(cluster, collected).await;
+        read_logs(cluster, &witnesses, collected).await;
     }
     collected.snapshot.sort();
     Ok(())
 }
 
-async fn read_logs(cluster: &Cluster, collected: &mut Collected) {
-    let crashed = stream::iter(crashed_containers(&collected.snapshot, MAX_LOGS));
-    let logs = crashed.map(async |(pod, container)| {
-        let is_previous = !matches!(container.now, Phase::Ended(_));
-        let text = cluster.log_tail(pod, &container.name, is_previous).await?;
-        Ok::<_, ClusterError>(ContainerLog { pod_uid: pod.meta.uid.clone(), container: container.name.clone(), text })
-    });
+/// The output of a container, followed by the log file of its server.
+async fn read_log(
+    cluster: &Cluster,
+    Witness { pod, container, is_previous, file }: &Witness,
+) -> Result<ContainerLog, ClusterError> {
+    let mut text = cluster.log_tail(pod, container, *is_previous).await?;
+    // If a command fails in this container, its probe has reported that.
+    if let Some(file) = file
+        && let Ok(Answer::Ended { exit_code: 0, stdout, .. }) =
+            cluster.probe(&pod.meta.namespace, &pod.name(), file, FILE_TIMEOUT).await
+    {
+        text.extend(["\n", &stdout]);
+    }
+    Ok(ContainerLog { pod_uid: pod.meta.uid.clone(), container: container.clone(), text })
+}
+
+async fn read_logs(cluster: &Cluster, witnesses: &[Vec<Witness>], collected: &mut Collected) {
+    let witnesses = witnesses.iter().flat_map(|members| members.iter().take(MAX_LOGS_EACH)).take(MAX_LOGS);
+    let logs = stream::iter(witnesses).map(|witness| read_log(cluster, witness));
     for log in logs.buffered(MAX_CONCURRENT_LOGS).collect::<Vec<_>>().await {
         match log {
             Ok(log) => collected.snapshot.logs.push(log),

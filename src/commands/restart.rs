@@ -167,7 +167,7 @@ impl RollingArgs {
         let revisions = if is_rollout { read_revisions(cluster, &sets).await } else { Ok(Vec::new()) };
         let mut collected = input.collect(context, cluster, criteria).await?;
         let scope = context.one_namespace(cluster)?;
-        read_diagnostics(cluster, &scope, Diagnostics::WithOutput, Keep::Nothing, &mut collected).await?;
+        read_diagnostics(cluster, &scope, criteria, Diagnostics::WithOutput, Keep::Nothing, &mut collected).await?;
         let snapshot = collected.snapshot;
         let situation = input.situation(&snapshot, criteria)?;
         let step_timeout = self.step_timeout.map(to_timeout);

@@ -42,7 +42,7 @@ pub struct Args {
     /// Write to this file instead of standard output
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     file: Option<PathBuf>,
-    /// Also save the warnings of pods and the last lines of crashing containers, which may contain secrets
+    /// Also save the warnings of pods and the logs of members with a problem, which may contain secrets
     #[arg(long)]
     logs: bool,
     /// Overwrite the file without asking
@@ -81,13 +81,14 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let mut collected = read_cluster(&cluster, &request, Keep::Objects, (context.now)(), &report_progress).await?;
     probe_members(&cluster, &request, &mut collected, &report_progress).await;
     let diagnostics = if args.logs { Diagnostics::WithOutput } else { Diagnostics::Objects };
-    read_diagnostics(&cluster, &scope, diagnostics, Keep::Objects, &mut collected).await?;
+    let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: request.engine.clone() };
+    read_diagnostics(&cluster, &scope, &criteria, diagnostics, Keep::Objects, &mut collected).await?;
     drop(progress);
     let Collected { mut snapshot, mut objects, .. } = collected;
     if let Some(gap) = snapshot.gap(Resource::StatefulSets) {
         context.ui.warn(&gap.to_string());
     }
-    snapshot.probes = redacted_probes(&snapshot, &request);
+    snapshot.probes = redacted_probes(&snapshot, &request, &criteria);
     objects.retain(|object| is_related(object, &snapshot, &scope));
     let contents = describe_contents(&objects, snapshot.probes.len());
     if snapshot.has_read(Resource::Attachments) {
@@ -119,8 +120,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
 }
 
 /// The output of the probes, reduced to what `status` reads. That includes what it needs to plan the commands that it suggests.
-fn redacted_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<ProbeOutput> {
-    let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: request.engine.clone() };
+fn redacted_probes(snapshot: &Snapshot, request: &ReadRequest, criteria: &Criteria) -> Vec<ProbeOutput> {
     let of_database = |sets: Vec<&Workload>| {
         let pods = snapshot.pods_of(&sets);
         let poolers = poolers(snapshot, &sets);
@@ -131,9 +131,9 @@ fn redacted_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<ProbeOutpu
         let mut database = snapshot.around(&sets[0].meta.uid);
         engines::redact(outputs.cloned().collect(), |outputs| {
             database.probes = outputs;
-            let AnalysedDatabase { sets, topology } = Analysis::new(&database, &criteria).database(&sets);
+            let AnalysedDatabase { sets, topology } = Analysis::new(&database, criteria).database(&sets);
             let mut reports = Report::of_sets(sets);
-            advise::check_commands(&database, &criteria, request.container.as_deref(), &mut reports);
+            advise::check_commands(&database, criteria, request.container.as_deref(), &mut reports);
             (reports, topology)
         })
     };

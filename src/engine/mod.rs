@@ -62,6 +62,10 @@ pub struct Engine {
     pub(crate) recognition: &'static dyn Recognition,
     /// The usual ports on which its servers reach each other, if they may run in the pods of another database.
     pub(crate) quorum_ports: &'static [u16],
+    /// The usual ports to which its members connect on each other.
+    pub(crate) peer_ports: &'static [u16],
+    /// Patterns of the shell for the files to which its servers may log.
+    pub(crate) log_files: Option<&'static str>,
     pub(crate) probes: fn(&Workload, &Pod, &ContainerName) -> Vec<Probe>,
     /// The IDs of the probes from which the role of a member is read, in that order. Its other probes may fail without harm.
     pub(crate) role_probes: &'static [&'static str],
@@ -130,6 +134,8 @@ impl Engine {
         fixed_settings: FixedSettings { memory: "its caches", cpu: "its threads" },
         recognition: &fingerprint::Fingerprint::NONE,
         quorum_ports: &[],
+        peer_ports: &[],
+        log_files: None,
         probes: |_, _, _| Vec::new(),
         role_probes: &[],
         read: |_, pods, _| Topology::unknown(pods.iter().map(|pod| pod.name()), "no engine to query"),
@@ -173,6 +179,12 @@ impl Engine {
     /// Returns the probes for a pod, to be run in `container`.
     pub fn probes(&self, workload: &Workload, pod: &Pod, container: &ContainerName) -> Vec<Probe> {
         (self.probes)(workload, pod, container)
+    }
+
+    /// The probe that prints the end of a server's log file, if it may have one.
+    pub fn log_probe(&self, container: &ContainerName) -> Option<Probe> {
+        let script = format!("set -- {}\n{}", self.log_files?, include_str!("log-file.sh"));
+        script::single_probe("log", container, &script).pop()
     }
 
     /// Parses the output of the probes.

@@ -75,6 +75,8 @@ pub(super) const ENGINE: Engine = Engine {
     ),
     resync: Resync::Never("tables that are not replicated would be lost"),
     role_probes: &[ID],
+    peer_ports: &[9009],
+    log_files: Some("/var/log/clickhouse-server/*.err.log"),
     ..Engine::UNKNOWN
 };
 

@@ -59,6 +59,7 @@ pub(super) const ENGINE: Engine = Engine {
         risk: None,
         ..AdditionMethod::BY_TEMPLATE
     },
+    peer_ports: &[9000],
     ..Engine::UNKNOWN
 };
 

@@ -93,6 +93,7 @@ pub(super) const ENGINE: Engine = Engine {
         joining: Joining::TemplateOnEmptyVolume,
         ..AdditionMethod::by_template_or("vault operator raft join")
     },
+    peer_ports: &[8201],
     ..Engine::UNKNOWN
 };
 

@@ -323,6 +323,8 @@ impl Journals<'_> {
             summary,
             changes,
             is_migration: false,
+            members: Vec::new(),
+            moves_primary: false,
             state,
         };
         let Some(stored) = found.unfinished() else {
@@ -366,7 +368,16 @@ impl Journals<'_> {
         };
         let changes = run.lasting_effects().iter().map(ToString::to_string).collect();
         let is_migration = matches!(run.plan.goal, Goal::Migrate { .. });
-        let describe = |summary| UnfinishedRun { is_migration, ..describe(&stored.workload, summary, changes, state) };
+        let goal = &found.readable().find(|one| one.plan.id == *run.plan.original_run()).unwrap_or(run).plan.goal;
+        let set = snapshot.workloads.iter().find(|set| set.meta.uid == stored.workload.uid);
+        let (members, moves_primary) =
+            (set.map(|set| goal.members(set)).unwrap_or_default(), goal.new_primary().is_some());
+        let describe = |summary| UnfinishedRun {
+            is_migration,
+            members,
+            moves_primary,
+            ..describe(&stored.workload, summary, changes, state)
+        };
         Vec::from_iter(run.unfinished_summary().map(describe))
     }
 }

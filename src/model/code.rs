@@ -91,6 +91,8 @@ pub enum Code {
     #[serde(rename = "data-without-pvc")]
     #[strum(serialize = "data-without-pvc")]
     DataWithoutClaim,
+    /// A server has started empty on a volume that was in use before.
+    DataReplaced,
     /// All volumes are in one zone.
     VolumesInOneZone,
     /// A pod is not scheduled, or has not started.
@@ -125,6 +127,10 @@ pub enum Code {
     ServiceSelectsNothing,
     /// A pod has no DNS name.
     NameMissing,
+    /// A NetworkPolicy keeps the members from DNS or from each other.
+    NetworkBlocked,
+    /// Members do not reach each other, and a service mesh has put its proxy between them.
+    SidecarInPath,
     /// No PDB protects the pods.
     PdbMissing,
     /// The PDB allows no disruption at the moment.
@@ -316,6 +322,10 @@ pub enum Variant {
     OtherTimeline,
     /// A member does not serve because it is not connected to a majority.
     NoMajority,
+    /// The kubelet stops a container because of its liveness or startup probe.
+    KilledByProbe,
+    /// The volume of a pod is on the node of another member, which its anti-affinity excludes.
+    SharedVolumeNode,
     /// The run is a migration or a rebuild.
     Migration,
 }

@@ -4,11 +4,11 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::{Code, Command, Subject, Variant};
+use super::{Code, Command, PodName, Subject, Variant};
 
 /// A problem of one object, and how to fix it.
 ///
-/// Logic reads `code`, `variant`, `subject` and `member`. The texts are for people; only `evidence` is searched, for the messages of
+/// Logic reads `code`, `variant`, `subject` and `member`. The texts are for people; only `evidence` and `quotes` are searched, for the messages of
 /// Kubernetes and of servers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
@@ -26,6 +26,8 @@ pub struct Finding {
     pub form: Form,
     /// What was measured, or what Kubernetes or the server reports.
     pub evidence: Option<String>,
+    /// Events and log lines that may explain it.
+    pub quotes: Vec<Quote>,
     /// The consequence, as a fragment; empty if the rest is enough.
     pub why: String,
     /// The command to run, if it needs no decision.
@@ -36,6 +38,30 @@ pub struct Finding {
     pub suspect: Option<Code>,
     /// The findings that explain this one; empty if it is a cause itself.
     pub caused_by: Vec<FindingRef>,
+}
+
+/// An event or a log line of a member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Quote {
+    pub pod: PodName,
+    pub source: Source,
+    pub text: String,
+}
+
+/// Where a quote is from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, strum::Display)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[strum(serialize_all = "lowercase")]
+pub enum Source {
+    /// A Warning event.
+    Event,
+    /// A warning or an error in a log.
+    Log,
+    /// The end of a log without those.
+    #[strum(serialize = "last line")]
+    LastLine,
 }
 
 /// How a predicate is used in a sentence, which decides whether several objects can share that.
@@ -67,6 +93,7 @@ impl Finding {
             predicate: predicate.into(),
             form: Form::Symptom,
             evidence: None,
+            quotes: Vec::new(),
             why: String::new(),
             next: None,
             options: Vec::new(),
@@ -113,6 +140,25 @@ impl Finding {
     pub fn remedy(mut self, remedy: Remedy) -> Self {
         self.options.push(remedy);
         self
+    }
+
+    /// Whether something is wrong now.
+    pub fn is_acute(&self) -> bool {
+        self.severity != Severity::Note && !self.code.is_precaution()
+    }
+
+    /// The error in the log of its member, in lower case; empty if there is none.
+    pub fn logged(&self) -> String {
+        self.quotes
+            .iter()
+            .filter(|quote| quote.source == Source::Log)
+            .map(|quote| quote.text.to_ascii_lowercase())
+            .collect()
+    }
+
+    /// The evidence, and then that error, in lower case.
+    pub fn reported(&self) -> String {
+        format!("{} {}", self.evidence.as_deref().unwrap_or_default().to_ascii_lowercase(), self.logged())
     }
 
     /// Whether no other finding explains it.

@@ -7,6 +7,7 @@ mod finding;
 mod known;
 mod meta;
 mod names;
+mod network_policy;
 mod node;
 mod objection;
 mod obstacle;
@@ -28,12 +29,13 @@ mod workload;
 pub use attachment::{Attachment, CsiDriver, CsiNode};
 pub use code::{Code, Variant};
 pub use command::{Call, Change, Command, Flags, Request, Verb};
-pub use finding::{Finding, FindingRef, Form, Remedy, Severity, Wording};
+pub use finding::{Finding, FindingRef, Form, Quote, Remedy, Severity, Source, Wording};
 pub use known::Known;
 pub use meta::{Condition, Meta, OwnerReference, Requirement, Selector};
 pub use names::{
     ClaimName, ContainerName, Namespace, NodeName, PodName, Uid, VolumeName, WorkloadName, deserialize_name, is_name,
 };
+pub use network_policy::{NetworkPolicy, Peer, PolicyRule, blocking_connection, blocking_dns};
 pub use node::{
     Node, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, Taint, ZONE_LABEL, relocation_taint_value,
 };
@@ -45,7 +47,7 @@ pub(crate) use quantity::{is_same_quantity, parse_quantity};
 pub use related_objects::{AddressList, AddressListKind, Autoscaler, Endpoint, Event, Pdb, Service, WRITES_ANNOTATION};
 pub use revision::{Revision, is_other_program};
 pub use rules::{Allow, Rule};
-pub use scheduling::{AntiAffinityTerm, SchedulingRules, Toleration};
+pub use scheduling::{Amounts, AntiAffinityTerm, SchedulingRules, Toleration};
 pub use script::{Outcome, Script};
 pub use snapshot::{Answer, Gap, POOLER_PROBE, Probe, ProbeOutput, Resource, RunState, Snapshot, UnfinishedRun};
 pub use storage::{

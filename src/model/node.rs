@@ -28,6 +28,8 @@ pub struct Node {
     /// Whether it is cordoned.
     pub unschedulable: bool,
     pub taints: Vec<Taint>,
+    /// The resources for all its pods together.
+    pub allocatable: super::Amounts,
     /// The conditions of its status.
     pub conditions: Vec<Condition>,
 }

@@ -146,7 +146,7 @@ pub struct End {
     pub at: Option<Timestamp>,
 }
 
-/// The last lines that a container wrote before it terminated.
+/// The last lines of a container; of one that keeps crashing, those before it terminated.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ContainerLog {

@@ -18,6 +18,15 @@ pub struct SchedulingRules {
     pub terms: Vec<NodeTerm>,
     /// Required pod anti-affinity in its own namespace.
     pub anti_affinity: Vec<AntiAffinityTerm>,
+    /// `nodeName`, which bypasses the scheduler.
+    pub node_name: Option<String>,
+}
+
+/// CPU and memory, each if it is set.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Amounts {
+    pub millicores: Option<u64>,
+    pub memory_bytes: Option<u64>,
 }
 
 /// A pod anti-affinity term.
@@ -61,10 +70,11 @@ impl SchedulingRules {
         self.tolerates(&Taint { key, value: String::new(), effect })
     }
 
-    /// Whether a node matches the node selector and the node affinity.
+    /// Whether a node matches `nodeName`, the node selector and the node affinity.
     pub fn selects(&self, node: &Node) -> bool {
         let labels = &node.meta.labels;
         self.labels.iter().all(|(key, value)| labels.get(key) == Some(value))
+            && self.node_name.as_ref().is_none_or(|name| *name == node.meta.name)
             && (self.terms.is_empty() || self.terms.iter().any(|term| term.matches(node)))
     }
 }

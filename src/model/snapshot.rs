@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Attachment, Autoscaler, Claim, ContainerLog, ContainerName, CsiNode, Endpoint, Event, Heartbeat, Known, Meta,
-    Namespace, Node, Obstacle, Pdb, Pod, PodName, Service, StorageClass, StrandedPod, Uid, Volume, VolumeUsage,
-    Workload,
+    Namespace, NetworkPolicy, Node, Obstacle, Pdb, Pod, PodName, Service, StorageClass, StrandedPod, Uid, Volume,
+    VolumeUsage, Workload,
 };
 
 /// All data that was read at one moment.
@@ -47,9 +47,11 @@ pub struct Snapshot {
     pub services: Vec<Service>,
     /// The endpoints of Services.
     pub endpoints: Vec<Endpoint>,
+    /// NetworkPolicies; read only if a member has a problem.
+    pub network_policies: Vec<NetworkPolicy>,
     /// Events of PVCs, pods and StatefulSets with problems.
     pub events: Vec<Event>,
-    /// The logs of containers that keep crashing.
+    /// The logs of members with a problem.
     pub logs: Vec<ContainerLog>,
     /// The usage of volumes.
     pub usage: Vec<VolumeUsage>,
@@ -159,6 +161,7 @@ impl Snapshot {
             autoscalers: copy(&self.autoscalers, |one| one.meta.namespace == *namespace),
             services: copy(&self.services, |service| service.meta.namespace == *namespace),
             endpoints: copy(&self.endpoints, |one| one.pod.iter().any(|pod| is_own(&one.namespace, pod.as_str()))),
+            network_policies: copy(&self.network_policies, |one| one.meta.namespace == *namespace),
             events: copy(&self.events, |event| is_own(&event.namespace, &event.name)),
             logs: self.logs.clone(),
             usage: copy(&self.usage, |usage| is_own(&usage.namespace, usage.pod.as_str())),
@@ -212,6 +215,7 @@ impl Snapshot {
             autoscalers,
             services,
             endpoints,
+            network_policies,
             events,
             logs,
             usage,
@@ -234,6 +238,7 @@ impl Snapshot {
         self.autoscalers.extend(autoscalers);
         self.services.extend(services);
         self.endpoints.extend(endpoints);
+        self.network_policies.extend(network_policies);
         self.events.extend(events);
         self.logs.extend(logs);
         self.usage.extend(usage);
@@ -266,6 +271,7 @@ impl Snapshot {
         by_name(&mut self.pdbs, |pdb| &pdb.meta);
         by_name(&mut self.autoscalers, |autoscaler| &autoscaler.meta);
         by_name(&mut self.services, |service| &service.meta);
+        by_name(&mut self.network_policies, |policy| &policy.meta);
         self.endpoints.sort_by(|a, b| {
             (&a.namespace, &a.service, &a.hostname, &a.pod).cmp(&(&b.namespace, &b.service, &b.hostname, &b.pod))
         });
@@ -295,6 +301,10 @@ pub struct UnfinishedRun {
     pub changes: Vec<String>,
     /// Whether it migrates or rebuilds a member, which its gate pod may keep from being scheduled.
     pub is_migration: bool,
+    /// The members that it stops, starts or gives another role.
+    pub members: Vec<PodName>,
+    /// Whether it changes the primary.
+    pub moves_primary: bool,
     /// What it needs.
     pub state: RunState,
 }
@@ -356,7 +366,7 @@ pub enum Resource {
     Endpoints,
     /// Events.
     Events,
-    /// The logs of containers that keep crashing.
+    /// The logs of members with a problem.
     Logs,
     /// The volume statistics of the kubelets.
     Usage,
@@ -373,6 +383,10 @@ pub enum Resource {
     StrandedPods,
     /// The journals of this program.
     Runs,
+    /// NetworkPolicies.
+    NetworkPolicies,
+    /// The time of a file. Without it, [`Snapshot::taken_at`] is the newest time in its objects.
+    Time,
 }
 
 impl fmt::Display for Resource {
@@ -397,6 +411,8 @@ impl fmt::Display for Resource {
             Self::Heartbeats => "heartbeats of nodes",
             Self::StrandedPods => "pods of nodes that are down",
             Self::Runs => "journals",
+            Self::NetworkPolicies => "NetworkPolicies",
+            Self::Time => "ages",
         })
     }
 }

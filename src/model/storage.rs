@@ -359,6 +359,11 @@ pub struct VolumeUsage {
 }
 
 impl VolumeUsage {
+    /// Whether the file system is much larger than a PVC of this size, which is then only a directory on it.
+    pub fn is_node_disk(&self, claim_bytes: u64) -> bool {
+        self.capacity_bytes > claim_bytes.saturating_add(claim_bytes / 2)
+    }
+
     /// The usage at which writes fail, in bytes. `df` uses the same base for its percentage.
     pub fn usable_bytes(&self) -> u64 {
         self.capacity_bytes.saturating_sub(self.reserved_bytes.unwrap_or(0))

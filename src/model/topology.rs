@@ -209,6 +209,12 @@ pub struct Member {
     pub sessions: Known<Sessions>,
     /// The identifier of its data: members of one cluster have the same.
     pub system_id: Option<String>,
+    /// The directory of its data, if the server reports that.
+    #[serde(skip)]
+    pub data_directory: Option<String>,
+    /// When its data was initialised, if the identifier of that has a time.
+    #[serde(skip)]
+    pub initialised: Option<jiff::Timestamp>,
     /// The replication slot that it uses on the primary.
     pub slot: Option<String>,
     /// The members that replicate from it, by the engine's names; `None` if unknown.
@@ -246,6 +252,8 @@ impl Member {
             sync: None,
             sessions: Known::unknown(why),
             system_id: None,
+            data_directory: None,
+            initialised: None,
             slot: None,
             followers: None,
             stores_data: Known::Value(true),

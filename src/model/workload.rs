@@ -255,6 +255,8 @@ pub struct ContainerSpec {
     pub name: ContainerName,
     /// The image as written.
     pub image: String,
+    pub requests: super::Amounts,
+    pub limits: super::Amounts,
     /// Its declared ports.
     pub ports: Vec<u16>,
     /// The names of its environment variables, never their values.
@@ -351,4 +353,11 @@ pub struct WorkloadStatus {
     pub current_revision: String,
     /// The revision of the latest template.
     pub update_revision: String,
+}
+
+impl WorkloadStatus {
+    /// Whether the controller has written it. A manifest has none.
+    pub fn is_reported(&self) -> bool {
+        *self != Self::default()
+    }
 }

@@ -185,6 +185,30 @@ pub enum Goal {
 }
 
 impl Goal {
+    /// The members that it stops, starts or gives another role.
+    pub fn members(&self, set: &Workload) -> Vec<PodName> {
+        match self {
+            Self::ScaleDown { from: more, to: fewer } | Self::ScaleUp { from: fewer, to: more } => {
+                // A stored run may have any number.
+                (*fewer..*more).take(1000).map(|index| set.pod_name(set.first_ordinal.saturating_add(index))).collect()
+            }
+            Self::Promote { from, to, .. } => from.iter().chain([to]).cloned().collect(),
+            Self::Exchange { primary, candidate, .. } => vec![primary.clone(), candidate.clone()],
+            Self::ReadPositions | Self::Recover { .. } => set.ordinals().map(|ordinal| set.pod_name(ordinal)).collect(),
+            Self::StepDown { pod }
+            | Self::LeadShards { pod }
+            | Self::Migrate { pod, .. }
+            | Self::Restart { pod }
+            | Self::Evict { pod, .. } => vec![pod.clone()],
+            Self::Cleanup
+            | Self::Cordon { .. }
+            | Self::Rollout { .. }
+            | Self::Resize(_)
+            | Self::Snapshot
+            | Self::Undo { .. } => Vec::new(),
+        }
+    }
+
     /// The member that is the primary after a promotion; `None` for other goals.
     pub fn new_primary(&self) -> Option<&PodName> {
         if let Self::Promote { to: primary, .. } | Self::Exchange { primary, .. } = self { Some(primary) } else { None }

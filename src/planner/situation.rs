@@ -196,7 +196,7 @@ impl<'a> Situation<'a> {
 
     /// Whether all members are ready.
     pub fn is_ready(&self) -> bool {
-        self.database.head.ready >= self.database.head.replicas
+        self.database.head.is_ready() && self.snapshot.has_read(Resource::Pods)
     }
 
     /// A command of this program for the database, with its namespace. Each of `flags` has a leading space.

@@ -15,8 +15,8 @@ use crate::phrase;
 pub struct Line {
     namespace: Namespace,
     name: WorkloadName,
-    ready: u32,
-    replicas: u32,
+    ready: String,
+    is_ready: bool,
     primary: Primary,
     lag: WorstLag,
     claims: Option<(usize, usize)>,
@@ -74,11 +74,12 @@ impl Line {
         Self {
             namespace: head.namespace.clone(),
             name: head.name.clone(),
-            ready: head.ready,
-            replicas: head.replicas,
+            ready: head.readiness(),
+            is_ready: head.is_ready(),
             primary: primary(report),
             lag: worst_lag(&report.rows),
-            claims: (!claims.is_empty()).then_some((bound, claims.len())),
+            claims: (!claims.is_empty() && claims.iter().all(|claim| claim.phase != "Unknown"))
+                .then_some((bound, claims.len())),
             orphaned: report.orphaned_claims.len(),
             safe: safe_count(&report.rows),
             findings: findings(report),
@@ -204,10 +205,7 @@ fn columns(lines: &[Line], namespaces: Namespaces) -> Vec<Column> {
     }
     columns.extend([
         column("NAME", 0, |line| Cell::new(line.name.as_str())),
-        column("READY", 0, |line| {
-            let style = if line.ready < line.replicas { BAD } else { PLAIN };
-            Cell::styled(format!("{}/{}", line.ready, line.replicas), style)
-        }),
+        column("READY", 0, |line| Cell::styled(&line.ready, if line.is_ready { PLAIN } else { BAD })),
         column("PRIMARY", 2, |line| match &line.primary {
             Primary::Unknown | Primary::NotApplicable => Cell::none(),
             Primary::Missing => Cell::styled("NONE", BAD),

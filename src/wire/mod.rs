@@ -6,6 +6,7 @@
 
 mod attachment;
 mod meta;
+mod network_policy;
 mod pod;
 mod related_objects;
 mod scalar;
@@ -23,6 +24,7 @@ use serde_json::Value;
 use crate::model::{Gap, Resource, Snapshot};
 
 pub(crate) use attachment::{CsiNode, VolumeAttachment};
+pub(crate) use network_policy::NetworkPolicy;
 pub(crate) use pod::Pod;
 pub(crate) use related_objects::{Autoscaler, EndpointSlice, Event, Node, Pdb, Service};
 pub(crate) use scalar::parse_bytes;
@@ -203,6 +205,7 @@ pub(crate) fn read_any(object: Value, snapshot: &mut Snapshot) -> Option<Result<
         ("autoscaling", "HorizontalPodAutoscaler") => read_json::<Autoscaler>(object, snapshot),
         ("", "Service") => read_json::<Service>(object, snapshot),
         ("discovery.k8s.io", "EndpointSlice") => read_json::<EndpointSlice>(object, snapshot),
+        ("networking.k8s.io", "NetworkPolicy") => read_json::<NetworkPolicy>(object, snapshot),
         ("" | "events.k8s.io", "Event") => read_json::<Event>(object, snapshot),
         _ => return None,
     })

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::meta::{Condition, ObjectMeta};
-use super::scalar::Time;
+use super::scalar::{Quantity, Time, amounts};
 use super::scheduling::{Affinity, Toleration, scheduling_rules};
 use super::{Ignored, Object, convert_all, exact};
 use crate::model::{self, EphemeralKind, EphemeralVolume, Phase, Resource, Snapshot};
@@ -85,10 +85,21 @@ struct Container {
     ports: Vec<Port>,
     #[prost(message, repeated, tag = "7")]
     env: Vec<EnvName>,
+    #[prost(message, optional, tag = "8")]
+    resources: Option<Resources>,
     #[prost(message, repeated, tag = "9")]
     volume_mounts: Vec<Mount>,
     #[prost(message, optional, tag = "11")]
     readiness_probe: Option<Probe>,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Resources {
+    #[prost(btree_map = "string, message", tag = "1")]
+    limits: BTreeMap<String, Quantity>,
+    #[prost(btree_map = "string, message", tag = "2")]
+    requests: BTreeMap<String, Quantity>,
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
@@ -329,6 +340,8 @@ impl From<Container> for model::ContainerSpec {
             sub_paths: raw.volume_mounts.iter().filter_map(sub_path).collect(),
             forces_new_cluster: raw.command.iter().chain(&raw.args).any(is_forcing)
                 || raw.env.iter().any(|variable| variable.name.ends_with("_NEW_CLUSTER")),
+            requests: raw.resources.as_ref().map(|all| amounts(&all.requests)).unwrap_or_default(),
+            limits: raw.resources.as_ref().map(|all| amounts(&all.limits)).unwrap_or_default(),
             name: raw.name.into(),
             image: raw.image,
             ports: raw.ports.iter().filter_map(|port| u16::try_from(port.container_port).ok()).collect(),
@@ -362,7 +375,7 @@ pub(super) fn template(metadata: Option<ObjectMeta>, spec: Option<PodSpec>) -> m
         annotations: meta.annotations,
         containers: convert_all(spec.containers),
         init_mounts: spec.init_containers.iter().flat_map(writable_mounts).collect(),
-        scheduling: scheduling_rules(spec.tolerations, spec.node_selector, spec.affinity),
+        scheduling: scheduling_rules(spec.tolerations, spec.node_selector, spec.affinity, spec.node_name),
         ephemeral_volumes: spec.volumes.into_iter().filter_map(ephemeral_volume).collect(),
         grace_seconds: spec.termination_grace_period_seconds,
     }

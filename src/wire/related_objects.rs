@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::meta::{Condition, LabelSelector, ObjectMeta, ObjectReference};
-use super::scalar::{IntOrString, Time};
+use super::scalar::{IntOrString, Quantity, Time, amounts};
 use super::{Object, non_empty};
 use crate::model::{self, AddressList, AddressListKind, Resource, Snapshot};
 
@@ -43,6 +43,8 @@ struct Taint {
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct NodeStatus {
+    #[prost(btree_map = "string, message", tag = "2")]
+    allocatable: BTreeMap<String, Quantity>,
     #[prost(message, repeated, tag = "4")]
     conditions: Vec<Condition>,
 }
@@ -55,6 +57,7 @@ impl Object for Node {
         let spec = self.spec.unwrap_or_default();
         snapshot.nodes.push(model::Node {
             meta: self.metadata.unwrap_or_default().into(),
+            allocatable: self.status.as_ref().map(|status| amounts(&status.allocatable)).unwrap_or_default(),
             unschedulable: spec.unschedulable,
             taints: spec
                 .taints

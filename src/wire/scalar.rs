@@ -48,6 +48,16 @@ impl Quantity {
     }
 }
 
+/// The CPU and the memory in a list of resources.
+pub(super) fn amounts(list: &std::collections::BTreeMap<String, Quantity>) -> crate::model::Amounts {
+    let millicores =
+        |cpu: &Quantity| cpu.text.strip_suffix('m').map_or_else(|| parse_bytes(&format!("{}k", cpu.text)), parse_bytes);
+    crate::model::Amounts {
+        millicores: list.get("cpu").and_then(millicores),
+        memory_bytes: list.get("memory").and_then(Quantity::bytes),
+    }
+}
+
 impl<'de> Deserialize<'de> for Quantity {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(TextOrNumber).map(|text| Self { text })

@@ -79,6 +79,7 @@ pub(super) fn scheduling_rules(
     tolerations: Vec<Toleration>,
     labels: BTreeMap<String, String>,
     affinity: Option<Affinity>,
+    node_name: String,
 ) -> model::SchedulingRules {
     let Affinity { node_affinity, pod_anti_affinity } = affinity.unwrap_or_default();
     let required = node_affinity.and_then(|affinity| affinity.required).unwrap_or_default();
@@ -86,6 +87,7 @@ pub(super) fn scheduling_rules(
     model::SchedulingRules {
         tolerations: convert_all(tolerations),
         labels,
+        node_name: super::non_empty(node_name),
         terms: required.terms(),
         anti_affinity: anti_affinity_terms.into_iter().filter_map(AffinityTerm::into_same_namespace_term).collect(),
     }

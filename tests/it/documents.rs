@@ -77,6 +77,7 @@ fn a_statefulset_as_yaml() {
         sync: null
         timeline: 4
         uid: 6f0c1d9e
+        unchecked: []
         updateRevision: db-6d5f8b7c9
         updateStrategy: RollingUpdate
         verdict: "safe to stop: db-1 or db-2, one at a time"

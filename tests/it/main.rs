@@ -10,6 +10,7 @@ mod completion;
 mod connections;
 mod crashes;
 mod documents;
+mod dumps;
 mod examples;
 mod journals;
 mod krew;

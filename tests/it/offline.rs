@@ -32,12 +32,12 @@ fn from(content: impl AsRef<[u8]>) -> String {
 fn two_snapshots_of_one_statefulset_are_not_mixed() {
     let home = Home::new();
     for day in ["monday", "tuesday"] {
-        home.file(&format!("dumps/{day}.json"), SET);
+        home.file(&format!("dumps/{day}.json"), SET.replace(r#""u1""#, &format!(r#""u1","resourceVersion":"{day}""#)));
     }
     assert_snapshot!(home.run(&["status", "--from", "dumps"]).screen(), @"
     exit code 7
     --- stderr
-    error: dumps contains statefulset/db of namespace shop more than once; read one snapshot at a time
+    error: dumps contains statefulset/db of namespace shop from different times; read one snapshot at a time
     ");
 }
 
@@ -67,7 +67,7 @@ fn files_that_cannot_be_read() {
     assert_snapshot!(output_of("/dev/null"), @"
     exit code 7
     --- stderr
-    error: /dev/null contains no StatefulSet: it is empty
+    error: /dev/null contains no StatefulSet, and no other object
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(output_of(""), @"
@@ -90,103 +90,102 @@ fn files_that_are_not_output_of_kubectl() {
     assert_snapshot!(from(""), @"
     exit code 7
     --- stderr
-    error: dump contains no StatefulSet: it is empty
+    error: dump contains no StatefulSet, and no other object
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("\n\n"), @"
     exit code 7
     --- stderr
-    error: dump contains no StatefulSet: it is empty
+    error: dump contains no StatefulSet, and no other object
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(&list(&[SET])[..180]), @"
     exit code 7
     --- stderr
-    error: dump is not output of kubectl: EOF while parsing a string at line 2 column 37
+    error: dump is cut off in line 2
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("{"), @"
     exit code 7
     --- stderr
-    error: dump is not output of kubectl: EOF while parsing an object at line 1 column 1
+    error: dump is cut off in line 1
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("[1, 2, 3]"), @"
     exit code 7
     --- stderr
-    error: dump is not output of kubectl: it has neither JSON nor YAML objects
+    error: dump contains no StatefulSet, and no other object
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(format!("[{SET}]")), @"
-    exit code 7
-    --- stderr
-    error: dump is not output of kubectl: it has neither JSON nor YAML objects
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    exit code 0
+    --- stdout
+    statefulset.apps/db
     ");
     assert_snapshot!(from("7"), @"
     exit code 7
     --- stderr
-    error: dump is not output of kubectl: it has neither JSON nor YAML objects
+    error: dump contains no StatefulSet, and no other object
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
-    assert_snapshot!(from("hello\u{1b}[31m: world: again"), @r"
+    assert_snapshot!(from("hello\u{1b}[31m: world: again"), @"
     exit code 7
     --- stderr
-    error: dump is not output of kubectl: line 1 column 1: unexpected character: `\u{1b}'
+    error: dump contains no StatefulSet, and no other object
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(b"\x7fELF\x02\x01\x01\x00\x00\xff\xfe"), @"
     exit code 7
     --- stderr
-    error: dump is not output of kubectl: it is not text
+    error: dump is neither text nor a .tar, .tar.gz or .zip archive
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("{} trailing"), @"
     exit code 7
     --- stderr
-    error: dump is not output of kubectl: trailing characters at line 1 column 4
+    error: dump contains no StatefulSet that can be read; dump: an object without a kind was skipped
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(list(&[SET]).replace("]}", "]} x")), @"
     exit code 7
     --- stderr
-    error: dump is not output of kubectl: expected `,` or `}` at line 3 column 105
+    error: dump has invalid JSON in line 3
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("error: You must be logged in to the server (Unauthorized)\n"), @"
     exit code 7
     --- stderr
-    error: dump contains no StatefulSet that can be read; dump: an object without a kind was skipped
+    error: dump contains no StatefulSet, and no other object
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("<!doctype html><title>Sign in</title>"), @"
     exit code 7
     --- stderr
-    error: dump is not output of kubectl: it has neither JSON nor YAML objects
+    error: dump contains no StatefulSet, and no other object
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(r#"{"kind":"List","items":{"a":1}}"#), @"
     exit code 7
     --- stderr
-    error: dump is not output of kubectl: invalid type: map, expected a list of Kubernetes objects at line 1 column 25
+    error: dump contains no StatefulSet that can be read; dump: an object without a kind was skipped
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("a: &a [*a]\n"), @"
     exit code 7
     --- stderr
-    error: dump is not output of kubectl: line 1 column 8: recursive references require weak recursion types
+    error: dump has invalid YAML in line 1
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("[".repeat(100_000)), @"
     exit code 7
     --- stderr
-    error: dump is not output of kubectl: line 1 column 256: recursion limit exceeded
+    error: dump contains no StatefulSet, and no other object
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("{\"a\":".repeat(100_000)), @"
     exit code 7
     --- stderr
-    error: dump is not output of kubectl: recursion limit exceeded at line 1 column 636
+    error: dump has invalid JSON in line 1
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
 }
@@ -200,7 +199,7 @@ fn files_that_expand_without_limit_are_refused() {
     assert_snapshot!(from(bomb), @"
     exit code 7
     --- stderr
-    error: dump is not output of kubectl: line 6 column 36: alias replay limit exceeded: total_replayed_events=1000001 > 1000000
+    error: dump has invalid YAML in line 6
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
 }
@@ -210,13 +209,13 @@ fn files_without_a_statefulset() {
     assert_snapshot!(from(list(&[])), @"
     exit code 7
     --- stderr
-    error: dump contains no StatefulSet: it is empty
+    error: dump contains no StatefulSet, and no other object
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(r#"{"kind":"List","items":null}"#), @"
     exit code 7
     --- stderr
-    error: dump contains no StatefulSet: it is empty
+    error: dump contains no StatefulSet, and no other object
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("{}"), @"
@@ -340,7 +339,7 @@ fn all_files_of_a_directory_are_read() {
     statefulset.apps/es
     statefulset.apps/db
     --- stderr
-    warning: dump/shop/broken.json is not output of kubectl: EOF while parsing a list at line 1 column 11
+    warning: dump/shop/broken.json is cut off in line 1
     ");
 }
 
@@ -410,7 +409,7 @@ fn standard_input_is_read_and_may_be_closed() {
     assert_snapshot!(home.run(&["status", "--from", "-"]).screen(), @"
     exit code 7
     --- stderr
-    error: standard input contains no StatefulSet: it is empty
+    error: standard input contains no StatefulSet, and no other object
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     let mut bash = home.command(require_program("bash"));
@@ -418,7 +417,7 @@ fn standard_input_is_read_and_may_be_closed() {
     assert_snapshot!(home.finish(&mut bash).screen(), @"
     exit code 7
     --- stderr
-    error: standard input contains no StatefulSet: it is empty
+    error: standard input contains no StatefulSet, and no other object
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
 }
@@ -443,7 +442,7 @@ fn too_large_files_are_refused_before_they_fill_the_memory() {
     assert_snapshot!(home.run(&["status", "--from", "huge.json"]).screen(), @"
     exit code 7
     --- stderr
-    error: huge.json is not output of kubectl: expected value at line 1 column 12
+    error: huge.json has invalid JSON in line 1
     hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
 }

@@ -158,6 +158,7 @@ fn a_healthy_ring() {
       network   ordinals 1-3, service/ca: 3/3 names resolve
       sessions  0 open, 0 active
       rollout   complete; pdb/ca allows 1 disruption
+      unchecked data directory, age of the data
 
     POD    READY   ROLE   SHARE               SESSIONS   PVC         SAFE
     ca-1   yes     UN     95.71 KiB, 100.0%   0 (0)      data-ca-1   yes
@@ -172,7 +173,6 @@ fn a_ring_during_a_decommission() {
     statefulset/ca in shop: 3/3 ready; pod/ca-2 has an unknown role
 
     WARNING  pod/ca-2 has an unknown role: no response within 5s
-             unknown counts as unsafe
              - find the reason in the log of the database
                kubectl logs ca-2 -c main -n shop --tail 50
              - if it is only slow, pass `--probe-timeout 30s`
@@ -255,6 +255,7 @@ fn a_healthy_cluster_of_nodes_with_roles() {
       network   ordinals 1-3, service/os: 3/3 names resolve
       sessions  0 open, 0 active
       rollout   complete; pdb/os allows 1 disruption
+      unchecked data directory, age of the data, members outside these pods
 
     POD    READY   ROLE    SHARE      SESSIONS   PVC         SAFE
     os-1   yes     dimr*   4 shards   0 (0)      data-os-1   yes
@@ -271,6 +272,7 @@ fn a_healthy_cluster_of_nodes_with_roles() {
       network   ordinals 1-3, service/os: 3/3 names resolve
       sessions  0 open, 0 active
       rollout   complete; pdb/os allows 1 disruption
+      unchecked data directory, age of the data, members outside these pods
 
     POD    READY   ROLE    SHARE      SESSIONS   PVC         IP           DNS                RESTARTS   SAFE
     os-1   yes     dimr*   4 shards   0 (0)      data-os-1   127.0.0.21   os-1.os.shop.svc   0          yes
@@ -292,7 +294,6 @@ fn a_cluster_with_relocating_shards() {
              - reset the setting when the maintenance is over
 
     WARNING  pod/os-2 has an unknown role: no response within 5s
-             unknown counts as unsafe
              - find the reason in the log of the database
                kubectl logs os-2 -c main -n shop --tail 50
              - if it is only slow, pass `--probe-timeout 30s`
@@ -331,7 +332,6 @@ fn a_cluster_with_a_node_down() {
                allocating an empty or stale primary loses data
 
     WARNING  pod/os-3 has an unknown role: no response within 5s
-             unknown counts as unsafe
              - find the reason in the log of the database
                kubectl logs os-3 -c main -n shop --tail 50
              - if it is only slow, pass `--probe-timeout 30s`
@@ -371,7 +371,6 @@ fn a_cluster_without_a_quorum() {
                 between them; do not delete their PVCs
 
     WARNING   pods os-2 and os-3 have an unknown role: no response within 5s
-              unknown counts as unsafe
               - find the reason in the log of the database
                 kubectl logs os-2 -c main -n shop --tail 50
               - if it is only slow, pass `--probe-timeout 30s`

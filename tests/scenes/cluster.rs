@@ -146,6 +146,8 @@ pub(crate) struct Cluster {
     pub(crate) disks: Disks,
     /// The pods whose server has got a command to shut down.
     pub(crate) shutdowns: Vec<String>,
+    /// What each server has written to its log file.
+    pub(crate) log_file: &'static str,
     /// If it is set, helper pods run, and log this line.
     pub(crate) helper_log: Option<&'static str>,
     objects: BTreeMap<String, Value>,
@@ -165,6 +167,7 @@ impl Cluster {
             pvc_races: usize::MAX,
             disks: Disks::default(),
             shutdowns: Vec::new(),
+            log_file: "",
             helper_log: None,
             objects: BTreeMap::new(),
             changes: 0,

@@ -39,6 +39,11 @@ impl Call {
         self.argv.get(2).is_some_and(|script| script.contains("stopping*) kill -INT"))
     }
 
+    /// Whether it prints the log file of a server.
+    pub(crate) fn reads_log_file(&self) -> bool {
+        self.argv.get(2).is_some_and(|script| script.contains("${newest:-/etc/hostname}"))
+    }
+
     /// Returns the ordinal of the pod.
     pub(crate) fn ordinal(&self) -> usize {
         self.pod.rsplit('-').next().and_then(|ordinal| ordinal.parse().ok()).expect("a pod of a StatefulSet")

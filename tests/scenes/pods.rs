@@ -92,3 +92,12 @@ fn unrelated_pod_with_the_name_of_an_ordinal_blocks_it_until_it_is_deleted() {
     scene.cluster(|cluster| cluster.remove("pods/q-1"));
     assert_eq!(scene.status("q")["head"]["ready"], 2);
 }
+
+#[test]
+fn a_healthy_database_causes_no_request_for_evidence() {
+    let scene = crate::postgres::postgres();
+    scene.status("db");
+    let is_evidence =
+        |path: &String| ["/log", "/networkpolicies", "/volumeattachments"].iter().any(|end| path.ends_with(end));
+    assert_eq!(scene.requests().into_iter().map(|request| request.path).find(is_evidence), None);
+}

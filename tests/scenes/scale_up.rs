@@ -219,6 +219,15 @@ fn missing_slot_is_reported_with_the_repair() {
 }
 
 #[test]
+fn an_unknown_error_is_quoted_from_the_log_file_of_a_running_server() {
+    let scene = postgres_without_slot();
+    scale(&scene, "db", 3);
+    scene.cluster(|cluster| cluster.log_file = "FATAL:  the moon is in the wrong phase\nLOG:  waiting\n");
+    let screen = scene.run(&["status", "db"]).expect_exit(0).stdout;
+    assert!(screen.contains("the moon is in the wrong phase") && !screen.contains("LOG:"), "{screen}");
+}
+
+#[test]
 fn pvc_of_a_pod_that_a_service_for_writes_selects_is_not_deleted() {
     let scene = postgres_without_slot();
     scene.patch("services/db-rw", json!({"spec": {"selector": {"statefulset.kubernetes.io/pod-name": "db-2"}}}));

@@ -241,6 +241,9 @@ impl ServerState {
             self.cluster.shutdowns.push(call.pod);
             return prints("");
         }
+        if call.reads_log_file() {
+            return prints(self.cluster.log_file);
+        }
         // Every image of a scene has a shell, unless the scene says otherwise.
         let is_shell_test = call.args().ends_with(&["sh", "-c", ":"]);
         let answer = (self.exec)(&mut self.cluster, &call).or_else(|| prints("").filter(|_| is_shell_test));

@@ -155,6 +155,12 @@ pub(crate) struct ClaimContext<'a> {
 }
 
 impl ClaimContext<'_> {
+    /// Whether it is a directory on the node's disk.
+    pub(crate) fn is_node_disk(&self) -> bool {
+        let sizes = self.claim.and_then(|claim| claim.capacity_bytes).zip(self.usage);
+        sizes.is_some_and(|(size, usage)| usage.is_node_disk(size))
+    }
+
     /// Whether it, or the PV that it names, is the subject of a finding.
     pub(crate) fn is(&self, subject: &Subject) -> bool {
         let volume = self.claim.and_then(|claim| claim.volume.as_ref());
@@ -184,6 +190,11 @@ impl<'a> SetContext<'a> {
     /// The ordinals in range.
     pub(crate) fn desired_ordinals(&self) -> impl Iterator<Item = &OrdinalContext<'a>> {
         self.ordinals.iter().filter(|ordinal| ordinal.wanted)
+    }
+
+    /// Whether a pod may exist that was not read.
+    pub(crate) fn lacks_pods(&self) -> bool {
+        self.ordinals.iter().any(|ordinal| matches!(ordinal.state, PodState::Unknown(_)))
     }
 
     /// The pods, sorted by ordinal.

@@ -1,8 +1,8 @@
 //! Databases whose data is not on a PVC.
 
-use super::context::SetContext;
+use super::context::{OrdinalContext, SetContext};
 use crate::engines;
-use crate::model::{ContainerSpec, EphemeralKind, Recognised, Resource, Topology};
+use crate::model::{ContainerSpec, EphemeralKind, Known, Recognised, Resource, Topology};
 
 /// Images of databases, by the last part of their repository.
 const DATABASE_IMAGES: &[&str] = &[
@@ -55,6 +55,12 @@ const DATABASE_IMAGES: &[&str] = &[
 /// Images that are often used as a cache, where losing the data may be acceptable.
 const CACHE_IMAGES: &[&str] = &["dragonfly", "keydb", "redis", "redis-cluster", "redis-stack-server", "valkey"];
 
+/// An empty ext4 file system with one directory uses 28 KiB.
+const EMPTY_VOLUME_BYTES: u64 = 32 << 10;
+
+/// The kubelet's measurement of a younger pod may be from before its server has written anything.
+const MEASURED_SECONDS: i64 = 300;
+
 /// A database container whose data is not on a PVC.
 pub(crate) struct EphemeralData<'a> {
     pub(crate) container: &'a ContainerSpec,
@@ -62,9 +68,11 @@ pub(crate) struct EphemeralData<'a> {
     pub(crate) node_directory: bool,
     /// Whether a member is known to store data.
     pub(crate) is_certain: bool,
+    /// If the container does mount a PVC: what shows that the data is elsewhere.
+    pub(crate) beside_claim: Option<String>,
 }
 
-/// Finds the database container that mounts no PVC. Unknown without a pod: the pod template may reference PVCs itself.
+/// Finds the database container whose data is on no PVC. Unknown without a pod: the pod template may reference PVCs itself.
 pub(crate) fn ephemeral_data<'a>(
     context: &SetContext<'a>,
     recognised: &Recognised,
@@ -83,7 +91,9 @@ pub(crate) fn ephemeral_data<'a>(
     let mounts_one = container.mounts.iter().any(|(volume, _)| claimed(volume));
     // A container without known mounts is assumed to use the PVC.
     if has_claims && (mounts_one || container.mounts.is_empty()) {
-        return None;
+        let misplaced = |ordinal| misplaced_data(context, ordinal, recognised, topology).value()?.clone();
+        let beside_claim = Some(context.ordinals.iter().find_map(misplaced)?);
+        return Some(EphemeralData { container, cache: false, node_directory: false, is_certain: true, beside_claim });
     }
     let members = || context.pods().filter_map(|pod| topology.member(&pod.name()));
     let reports = |stores_data: bool| members().any(|member| member.stores_data.value() == Some(&stores_data));
@@ -96,7 +106,58 @@ pub(crate) fn ephemeral_data<'a>(
     let node_directory = container.mounts.iter().any(|(volume, _)| {
         ephemeral.iter().any(|ephemeral| ephemeral.name == *volume && ephemeral.kind == EphemeralKind::HostPath)
     });
-    Some(EphemeralData { container, cache: CACHE_IMAGES.contains(&container.image_base()), node_directory, is_certain })
+    Some(EphemeralData {
+        container,
+        cache: CACHE_IMAGES.contains(&container.image_base()),
+        node_directory,
+        is_certain,
+        beside_claim: None,
+    })
+}
+
+/// What shows that a running server keeps its data beside its PVCs; `None` if it is on one of them.
+pub(crate) fn misplaced_data(
+    context: &SetContext<'_>,
+    ordinal: &OrdinalContext<'_>,
+    recognised: &Recognised,
+    topology: &Topology,
+) -> Known<Option<String>> {
+    let measure = || {
+        let (pod, name) = (ordinal.pod?, &database_container(context, recognised)?.name);
+        let container = pod.containers.iter().find(|one| one.name == *name)?;
+        let member = topology
+            .member(&ordinal.name)
+            .filter(|one| one.role.value().is_some() && one.stores_data == Known::Value(true))?;
+        let is_claim = |volume: &str| pod.claims.iter().any(|(name, _)| name == volume);
+        let (_, mounted) = container.mounts.iter().find(|(volume, _)| is_claim(volume))?;
+
+        let is_measured = context.index.seconds_since(pod.meta.created) > Some(MEASURED_SECONDS)
+            && !CACHE_IMAGES.contains(&container.image_base());
+        let own_usage =
+            ordinal.claims.iter().map(|pvc| Some(pvc.usage.filter(|_| is_measured && !pvc.is_node_disk())?.used_bytes));
+        let used =
+            own_usage.collect::<Option<Vec<u64>>>().and_then(|all| all.into_iter().max()).filter(|used| *used > 0);
+        if let Some(used) = used.filter(|used| *used <= EMPTY_VOLUME_BYTES) {
+            let directory = member.data_directory.as_ref().map(|path| format!(" in {path}")).unwrap_or_default();
+            let used = crate::phrase::bytes(used);
+            return Some(Some(format!(
+                "{} has data{directory}, but its PVC at {mounted} has only {used}",
+                ordinal.name
+            )));
+        }
+        let directory = member.data_directory.as_ref().or(container.data_directory.as_ref());
+        let Some(directory) = directory.filter(|path| path.starts_with('/') && !path.contains('$')) else {
+            return used.map(|_| None);
+        };
+        let above = container.mounts.iter().filter(|(_, path)| std::path::Path::new(directory).starts_with(path));
+        // Outside all mounts, it may be a link to a volume that is in use.
+        let is_on_claim = above
+            .max_by_key(|(_, path)| path.len())
+            .map(|(volume, _)| is_claim(volume))
+            .or(used.is_none().then_some(false))?;
+        Some((!is_on_claim).then(|| format!("the data directory is {directory}, but the PVC is at {mounted}")))
+    };
+    Known::or_unknown(measure(), "neither the data directory nor the usage of the volume is known")
 }
 
 fn database_container<'a>(context: &SetContext<'a>, recognised: &Recognised) -> Option<&'a ContainerSpec> {

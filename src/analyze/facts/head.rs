@@ -21,14 +21,15 @@ pub(crate) fn head(
 ) -> Head {
     let workload = context.workload;
     let (update_strategy, partition, max_unavailable) = describe_update_strategy(&workload.update);
+    let no_pods = context.index.gap(Resource::Pods).map_or("no pod is running", |gap| &gap.why);
     Head {
         namespace: workload.meta.namespace.clone(),
         name: workload.name(),
         uid: workload.meta.uid.clone(),
         database: workload.database.clone(),
         replicas: workload.replicas,
-        ready: u32::try_from(context.desired_ordinals().filter(|ordinal| ordinal.is_ready()).count())
-            .unwrap_or(u32::MAX),
+        ready: ready(context),
+        unchecked: super::unchecked::of(database, &recognised, topology),
         first_ordinal: workload.first_ordinal,
         pod_management: match workload.pod_management {
             PodManagement::OrderedReady => "OrderedReady".to_owned(),
@@ -44,11 +45,11 @@ pub(crate) fn head(
         owner: owners::of(workload),
         engine: recognised,
         version: topology.version.clone(),
-        primaries: primaries(topology),
+        primaries: primaries(topology, no_pods),
         cluster: topology.cluster.clone(),
         timeline: timeline(topology),
         sync: topology.sync.clone(),
-        sessions: sessions(topology),
+        sessions: sessions(topology, no_pods),
         service: service_summary(context),
         poolers: poolers::describe(&database.poolers),
         classes: classes(context),
@@ -56,6 +57,15 @@ pub(crate) fn head(
         pdbs: pdb_summaries(context),
         verdict: Assessment::default(),
     }
+}
+
+/// Without the pods, the controller's count is the best that is known.
+fn ready(context: &SetContext<'_>) -> Option<u32> {
+    let status = &context.workload.status;
+    if context.lacks_pods() {
+        return status.is_reported().then_some(status.ready);
+    }
+    u32::try_from(context.desired_ordinals().filter(|ordinal| ordinal.is_ready()).count()).ok()
 }
 
 fn describe_update_strategy(strategy: &UpdateStrategy) -> (String, Option<u32>, Option<String>) {
@@ -83,14 +93,14 @@ fn policy_name(policy: ClaimPolicy) -> String {
 }
 
 /// The members that accept writes. An empty list requires that every member reported its role.
-fn primaries(topology: &Topology) -> Known<Vec<PodName>> {
+fn primaries(topology: &Topology, no_pods: &str) -> Known<Vec<PodName>> {
     let writes = |member: &&Member| matches!(member.role.value(), Some(Role::Primary | Role::Peer));
     let found: Vec<PodName> = topology.members.iter().filter(writes).map(|member| member.pod.clone()).collect();
     if !found.is_empty() {
         return Known::Value(found);
     }
     if topology.members.is_empty() {
-        return Known::unknown("no pod is running");
+        return Known::unknown(no_pods);
     }
     let unreported = topology.members.iter().filter_map(|member| Some((member.pod.to_string(), member.role.why()?)));
     not_reported(&unreported.collect::<Vec<_>>(), topology).unwrap_or(Known::Value(Vec::new()))
@@ -108,9 +118,9 @@ fn not_reported<T>(unreported: &[(String, &str)], topology: &Topology) -> Option
 }
 
 /// The sessions of all members together; unknown if one member's are. The rows and findings give the reasons.
-fn sessions(topology: &Topology) -> Known<Sessions> {
+fn sessions(topology: &Topology, no_pods: &str) -> Known<Sessions> {
     if topology.members.is_empty() {
-        return Known::unknown("no pod is running");
+        return Known::unknown(no_pods);
     }
     let mut sum = Sessions::default();
     let mut unreported: Vec<(String, &str)> = Vec::new();
@@ -139,7 +149,7 @@ fn classes(context: &SetContext<'_>) -> Vec<String> {
 }
 
 fn pinned_to_nodes(context: &SetContext<'_>) -> Known<bool> {
-    if let Some(gap) = context.index.gap(Resource::Volumes) {
+    if let Some(gap) = context.index.gap(Resource::Volumes).or(context.index.gap(Resource::Claims)) {
         return Known::unknown(&gap.why);
     }
     let claims = || context.ordinals.iter().flat_map(|ordinal| &ordinal.claims);
@@ -151,7 +161,7 @@ fn pinned_to_nodes(context: &SetContext<'_>) -> Known<bool> {
 
 fn service_summary(context: &SetContext<'_>) -> ServiceSummary {
     let resolving = context.desired_ordinals().filter(|ordinal| rows::dns(context, ordinal).is_some()).count();
-    let resolved_names = match context.index.gap(Resource::Endpoints) {
+    let resolved_names = match context.index.gap(Resource::Endpoints).or(context.index.gap(Resource::Pods)) {
         Some(gap) => Known::unknown(&gap.why),
         None if resolving > 0 && context.service.is_some_and(|service| !service.is_headless()) => {
             Known::unknown("it is not headless")

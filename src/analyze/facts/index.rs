@@ -6,9 +6,9 @@ use itertools::Itertools;
 
 use super::reach::{NodeAccess, NodeIndex};
 use crate::model::{
-    Attachment, Autoscaler, Claim, ContainerName, Endpoint, Event, Gap, Meta, Node, Pdb, Pod, ProbeOutput,
-    RETAINED_LABEL, Resource, Service, Snapshot, StorageClass, UnfinishedRun, Volume, VolumeUsage, Workload,
-    parse_ordinal,
+    Attachment, Autoscaler, Claim, ContainerName, Endpoint, Event, Gap, Meta, NetworkPolicy, Node, Pdb, Pod,
+    ProbeOutput, RETAINED_LABEL, Resource, Service, Snapshot, StorageClass, UnfinishedRun, Volume, VolumeUsage,
+    Workload, parse_ordinal,
 };
 
 /// Namespace and name.
@@ -58,7 +58,7 @@ fn group_by_name<'a, V>(pairs: impl Iterator<Item = (Name<'a>, V)>) -> Named<'a,
     groups
 }
 
-fn in_namespace<'l, T>(sorted: &'l [T], namespace: &str, meta: fn(&T) -> &Meta) -> &'l [T] {
+pub(super) fn in_namespace<'l, T>(sorted: &'l [T], namespace: &str, meta: fn(&T) -> &Meta) -> &'l [T] {
     let start = sorted.partition_point(|one| meta(one).namespace.as_str() < namespace);
     &sorted[start..sorted.partition_point(|one| meta(one).namespace.as_str() <= namespace)]
 }
@@ -161,7 +161,7 @@ impl<'a> Index<'a> {
         self.snapshot.runs.as_deref()
     }
 
-    pub(super) fn snapshot(&self) -> &'a Snapshot {
+    pub(crate) fn snapshot(&self) -> &'a Snapshot {
         self.snapshot
     }
 
@@ -223,7 +223,7 @@ impl<'a> Index<'a> {
         self.attachments.get(volume).map_or(&[], Vec::as_slice)
     }
 
-    /// The last lines of a container before it terminated, if they were read. Only a few containers have them.
+    /// The last lines of a container, if they were read. Only a few containers have them.
     pub(crate) fn log(&self, pod: &Pod, container: &ContainerName) -> Option<&'a str> {
         let log = self.snapshot.logs.iter().find(|log| log.pod_uid == pod.meta.uid && log.container == *container)?;
         Some(&log.text)
@@ -240,6 +240,10 @@ impl<'a> Index<'a> {
 
     pub(crate) fn services_in(&self, namespace: &str) -> &'a [Service] {
         in_namespace(&self.snapshot.services, namespace, |service| &service.meta)
+    }
+
+    pub(crate) fn policies_in(&self, namespace: &str) -> &'a [NetworkPolicy] {
+        in_namespace(&self.snapshot.network_policies, namespace, |policy| &policy.meta)
     }
 
     pub(crate) fn pods_in(&self, namespace: &str) -> &'a [Pod] {

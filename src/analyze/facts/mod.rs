@@ -16,7 +16,9 @@ pub(super) mod role_reset;
 pub mod route;
 pub(super) mod rows;
 pub(super) mod safety;
+pub mod scheduling;
 pub(super) mod state;
+pub(super) mod unchecked;
 pub(super) mod verdict;
 
 pub use reach::{NodeIndex, Reach};
@@ -63,8 +65,8 @@ pub struct Head {
     pub database: Option<Database>,
     /// `spec.replicas`.
     pub replicas: u32,
-    /// Ready pods, without those that are being removed.
-    pub ready: u32,
+    /// Ready pods, without those that are being removed; `None` for a manifest, which has neither pods nor a status.
+    pub ready: Option<u32>,
     /// The first ordinal.
     pub first_ordinal: u32,
     /// `OrderedReady` or `Parallel`.
@@ -111,12 +113,24 @@ pub struct Head {
     pub pinned_to_nodes: Known<bool>,
     /// The PDBs that cover its pods.
     pub pdbs: Known<Vec<PdbSummary>>,
+    /// The conditions of a healthy database that this engine or this storage does not show.
+    pub unchecked: Vec<String>,
     /// Which pods are safe to stop now: "safe to stop: db-1 or db-2, one at a time".
     #[cfg_attr(test, schemars(with = "String"))]
     pub verdict: Assessment,
 }
 
 impl Head {
+    /// Whether all pods in range are known to be ready.
+    pub fn is_ready(&self) -> bool {
+        self.ready >= Some(self.replicas)
+    }
+
+    /// "2/3", or "?/3".
+    pub fn readiness(&self) -> String {
+        format!("{}/{}", self.ready.map_or_else(|| "?".to_owned(), |ready| ready.to_string()), self.replicas)
+    }
+
     /// The subject of findings about the database as a whole.
     pub fn database_subject(&self) -> Subject {
         self.database
@@ -270,8 +284,8 @@ pub struct Row {
     pub zone: Option<String>,
     /// The revision of its pod.
     pub revision: Option<String>,
-    /// Restarts of its containers.
-    pub restarts: u32,
+    /// Restarts of its containers; `None` without a pod.
+    pub restarts: Option<u32>,
     /// Its address.
     pub ip: Option<String>,
     /// Its DNS name; `None` if none resolves now.

@@ -9,6 +9,10 @@ pub(crate) fn rollout(context: &SetContext<'_>) -> Rollout {
         .unwrap_or(u32::MAX);
     let outdated: Vec<&OrdinalContext<'_>> =
         context.desired_ordinals().filter(|entry| is_outdated(context, entry)).collect();
+    let status = &context.workload.status;
+    if context.lacks_pods() && status.current_revision != status.update_revision && status.updated < status.replicas {
+        return Rollout::InProgress { updated: status.updated };
+    }
     if outdated.is_empty() {
         return Rollout::Complete;
     }

@@ -30,7 +30,7 @@ pub(crate) fn row(
         zone: ordinal.node.and_then(|node| node.zone()).map(str::to_owned),
         node,
         revision: ordinal.pod.and_then(|pod| pod.revision()).map(str::to_owned),
-        restarts: ordinal.pod.map_or(0, crate::model::Pod::restarts),
+        restarts: ordinal.pod.map(crate::model::Pod::restarts),
         ip: ordinal.pod.and_then(|pod| pod.ip.clone()),
         dns: dns(context, ordinal),
         position: member.and_then(|member| member.position.clone()),

@@ -266,10 +266,13 @@ impl SafetyCheck<'_, '_> {
         let desired = self.database.replicas();
         if remaining == 0 {
             found.push(self.shortage(Rule::LastCopy.transient("no other member is ready")));
-        } else if remaining * 2 <= desired {
-            found.push(self.shortage(
-                Rule::Quorum.transient(format!("only {remaining} of {desired} members would remain ready: no quorum")),
-            ));
+        } else if remaining * 2 <= desired && !self.context.lacks_pods() {
+            found.push(
+                self.shortage(
+                    Rule::Quorum
+                        .transient(format!("only {remaining} of {desired} members would remain ready: no majority")),
+                ),
+            );
         }
         let measured = format!("cluster role unknown ({why})");
         found.push(if engines::is_generic(self.engine) {

@@ -14,6 +14,9 @@ pub(crate) const RESTART_LOOP_THRESHOLD: u32 = 5;
 /// Twice the longest back-off of the kubelet.
 pub(crate) const RECENT_RESTART_SECONDS: i64 = 600;
 
+/// A start or a first sync that takes longer may be failing again and again.
+pub(crate) const PATIENCE_SECONDS: i64 = 30 * 60;
+
 /// A pod that is not ready for so long counts as broken, not as starting.
 const BROKEN_SECONDS: i64 = 300;
 

@@ -8,11 +8,12 @@ use strum::VariantArray;
 
 use super::storage::claims;
 use super::workload::nodes;
+use super::{evidence, network};
 use crate::analyze::facts::context::{ClaimContext, DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::facts::leadership::is_receiving;
 use crate::analyze::facts::{revisions, role_reset, state};
 use crate::model::{
-    Call, Change, Code, Command, Finding, Form, Known, NodeName, PodManagement, PodName, Remedy, Request, Role,
+    Call, Change, Code, Command, Finding, Form, Known, NodeName, Phase, PodManagement, PodName, Remedy, Request, Role,
     Severity, Subject, Topology, Variant, Verb,
 };
 use crate::{engines, phrase};
@@ -42,6 +43,15 @@ static REMEDIES: LazyLock<Vec<Advice>> = LazyLock::new(|| parse(include_str!("re
 /// The findings that quote a container or its server, to which a symptom applies unless it lists others.
 const WITH_OUTPUT: [Code; 3] = [Code::PodRestarting, Code::PodNotReady, Code::ProbeFailed];
 
+/// Findings about a member that an error in its log can explain, too.
+const WITH_LOG: [Code; 5] = [
+    Code::PodPending,
+    Code::ReplicaDisconnected,
+    Code::PersistenceFails,
+    Code::MemberNotServing,
+    Code::PodWithoutMember,
+];
+
 /// The cause if the scheduler has different reasons for different nodes.
 const SEVERAL_REASONS: &str = "fits on no node";
 
@@ -56,6 +66,8 @@ struct Advice {
     engines: Vec<String>,
     texts: Vec<String>,
     variant: Option<Variant>,
+    when: Vec<Fact>,
+    unless: Vec<Fact>,
     cause: Option<String>,
     critical: bool,
     common: bool,
@@ -63,6 +75,30 @@ struct Advice {
     suspect: Option<Code>,
     why: Option<String>,
     options: Vec<Choice>,
+}
+
+/// What must agree with a message before its row applies.
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Fact {
+    /// Another member accepts writes.
+    OthersServe,
+    /// The member has not served for longer than a start should take.
+    Overdue,
+    /// The member has had its PVC for less than a day, and only in its present pod.
+    NewVolume,
+    /// A container of the member has restarted.
+    Restarted,
+    /// The message is only in the log of a server that keeps running, where clients cause errors, too.
+    OnlyLogged,
+    /// The member accepts writes, or receives those of its primary.
+    Serves,
+    /// It does, and the container with the problem is another one.
+    Sidecar,
+    /// Its volume is on a file server.
+    FileShare,
+    /// The message names files, none of which is on a PVC.
+    OutsideClaims,
 }
 
 /// An option in a table.
@@ -129,29 +165,10 @@ impl Advice {
     }
 }
 
-/// How much a message in a log explains.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Relevance {
-    /// Clients cause it, too, so it counts only at the end of the log.
-    LastLines,
-    /// It explains why the process has ended.
-    Anywhere,
-    /// It also explains why a probe fails.
-    Critical,
-}
-
-/// The texts to look for in the log of an engine, in lower case, the most specific first.
-pub(crate) fn log_texts(engine: &str) -> impl Iterator<Item = (&'static str, Relevance)> {
+/// The texts to look for in the log of an engine, in lower case, the most specific first; each with whether healthy servers log it, too.
+pub(crate) fn log_texts(engine: &str) -> impl Iterator<Item = (&'static str, bool)> {
     let rows = SYMPTOMS.iter().filter(move |row| row.codes.is_empty() && row.is_for(engine, Code::PodRestarting));
-    let (common, rare): (Vec<_>, Vec<_>) = rows.partition(|row| row.common);
-    rare.into_iter().chain(common).flat_map(|row| {
-        let relevance = match row {
-            Advice { common: true, .. } => Relevance::LastLines,
-            Advice { critical: true, .. } => Relevance::Critical,
-            _ => Relevance::Anywhere,
-        };
-        row.texts.iter().map(move |text| (text.as_str(), relevance))
-    })
+    rows.sorted_by_key(|row| row.common).flat_map(|row| row.texts.iter().map(|text| (text.as_str(), row.common)))
 }
 
 /// Completes the findings of a StatefulSet.
@@ -166,14 +183,24 @@ pub(crate) fn apply<'a>(
         let around = Surroundings::of(database, context, engine, topology, finding);
         let (code, variant) = (finding.code, finding.variant);
         let evidence = finding.evidence.as_deref().unwrap_or_default().to_ascii_lowercase();
+        let logged = if around.ordinal.is_some() { finding.logged() } else { String::new() };
         let matches = |row: &&Advice| {
-            row.is_for(engine, code)
-                && row.fits(variant, &evidence)
+            let is_reported = row.is_for(engine, code) && row.fits(variant, &evidence);
+            let reads_log = row.is_for(
+                engine,
+                if row.codes.is_empty() && WITH_LOG.contains(&code) { Code::ProbeFailed } else { code },
+            );
+            (is_reported || reads_log && row.fits(variant, &logged))
+                && row.when.iter().all(|fact| around.holds(*fact, is_reported))
+                && !row.unless.iter().any(|fact| around.holds(*fact, is_reported))
                 && row.why.iter().all(|why| around.fill(why, str::to_owned).is_some())
                 && (row.options.is_empty() || row.options.iter().any(|option| around.remedy(option).is_some()))
         };
         let mut symptoms = SYMPTOMS.iter().filter(matches);
-        if let Some(symptom) = symptoms.next() {
+        // A cause that its rule has computed needs no guess.
+        if !matches!(finding.form, Form::Cause { .. })
+            && let Some(symptom) = symptoms.next()
+        {
             around.add(symptom, finding);
             for other in symptoms.filter(|other| symptom.cumulative && other.cumulative) {
                 name_cause(finding, SEVERAL_REASONS);
@@ -215,6 +242,8 @@ struct Surroundings<'s, 'a> {
     /// The replicas of the database.
     replicas: usize,
     subject: Subject,
+    /// See [`Finding::reported`].
+    reported: String,
     /// The engine's ID of a member without a pod.
     member_id: Option<&'s String>,
 }
@@ -238,7 +267,66 @@ impl<'s, 'a> Surroundings<'s, 'a> {
         let (set, ordinal) =
             database.ordinal_about(&subject).map_or_else(|| (context, on_node()), |(set, one)| (set, Some(one)));
         let member_id = finding.member.as_ref().and_then(|member| topology.member_ids.get(member));
-        Self { set, ordinal, engine, topology, replicas: database.replicas(), subject, member_id }
+        Self {
+            set,
+            ordinal,
+            engine,
+            topology,
+            replicas: database.replicas(),
+            subject,
+            reported: finding.reported(),
+            member_id,
+        }
+    }
+
+    fn holds(&self, fact: Fact, is_reported: bool) -> bool {
+        let Some(own) = self.ordinal else { return false };
+        match fact {
+            Fact::OthersServe => self.topology.serving().any(|member| member.pod != own.name),
+            Fact::Overdue => self.waited_seconds() > Some(state::PATIENCE_SECONDS),
+            Fact::NewVolume => {
+                let created =
+                    own.pod.and_then(|pod| pod.meta.created).zip(own.first_claim().and_then(|one| one.meta.created));
+                created.is_some_and(|(pod, claim)| {
+                    pod.duration_since(claim).as_secs() <= EARLIER_SECONDS
+                        && self.set.index.now().duration_since(claim).as_hours() < 24
+                })
+            }
+            Fact::Restarted => own.pod.is_some_and(|pod| pod.restarts() > 0),
+            Fact::OnlyLogged => !is_reported,
+            Fact::Serves => {
+                self.topology.serving().any(|one| one.pod == own.name)
+                    || self.topology.member(&own.name).is_some_and(is_receiving)
+            }
+            Fact::Sidecar => {
+                let server = || engines::container(engines::by_name(self.engine)?, self.set.workload, own.pod?, None);
+                let troubled = evidence::container(self.set, own, self.engine).map(|one| one.name.clone());
+                self.holds(Fact::Serves, is_reported) && troubled != server()
+            }
+            Fact::OutsideClaims => {
+                let Some(pod) = own.pod else { return false };
+                let mounts = pod.containers.iter().flat_map(|container| &container.mounts);
+                let mut on_claims = mounts.filter(|(volume, _)| pod.claims.iter().any(|(name, _)| name == volume));
+                let paths = self.reported.split([' ', '"', '\'']).filter(|word| word.starts_with('/')).collect_vec();
+                let is_named =
+                    |directory: &str| paths.iter().any(|path| path.starts_with(&directory.to_ascii_lowercase()));
+                !paths.is_empty() && !on_claims.any(|(_, directory)| is_named(directory))
+            }
+            Fact::FileShare => {
+                let mut sources = own.claims.iter().filter_map(|pvc| Some(pvc.volume?.source.to_ascii_lowercase()));
+                sources.any(|source| ["nfs", "efs.", "smb", "file"].iter().any(|word| source.contains(word)))
+            }
+        }
+    }
+
+    /// The longest time for which the member can have been in its state: since its container has started, or it was last ready.
+    fn waited_seconds(&self) -> Option<i64> {
+        let pod = self.ordinal?.pod?;
+        let Phase::Running { since } = evidence::container(self.set, self.ordinal?, self.engine)?.now else {
+            return None;
+        };
+        let unready = pod.condition("Ready").filter(|_| !pod.is_ready()).and_then(|ready| ready.since);
+        self.set.index.seconds_since(since.max(unready).or(pod.meta.created))
     }
 
     fn add(&self, advice: &Advice, finding: &mut Finding) {
@@ -340,7 +428,7 @@ impl<'s, 'a> Surroundings<'s, 'a> {
     /// The command that makes the volume larger by half.
     fn resize_command(&self) -> Option<Command> {
         // Another disk is the full one if this volume is half empty, and does not grow.
-        let pvc = self.pvc().filter(|pvc| {
+        let pvc = self.pvc().filter(|pvc| !pvc.is_node_disk()).filter(|pvc| {
             pvc.usage
                 .is_none_or(|usage| usage.used_bytes >= usage.capacity_bytes / 2 || usage.seconds_until_full.is_some())
         })?;
@@ -367,8 +455,8 @@ impl<'s, 'a> Surroundings<'s, 'a> {
             "pod" => self.ordinal?.name.to_string(),
             "logs" => {
                 let pod = self.ordinal?.pod?;
-                let crashed = state::crash_looping_container(pod, set.index.now()).map(|state| state.name.clone());
-                crashed.or_else(|| engines::container(engines::by_name(self.engine)?, workload, pod, None))?.0
+                let troubled = evidence::container(set, self.ordinal?, self.engine).map(|state| state.name.clone());
+                troubled.or_else(|| engines::container(engines::by_name(self.engine)?, workload, pod, None))?.0
             }
             "crashed" => state::crash_looping_container(self.ordinal?.pod?, set.index.now())?.name.to_string(),
             "pvc" => pvc()?.name.to_string(),
@@ -389,6 +477,19 @@ impl<'s, 'a> Surroundings<'s, 'a> {
                 set.desired_ordinals().find(|ordinal| is_ordered && ordinal.pod.is_none())?.name.to_string()
             }
             "original" => self.ordinal.filter(|ordinal| has_oldest_claim(set, ordinal))?.name.to_string(),
+            "waited" => phrase::duration(self.waited_seconds()?),
+            "patience" => phrase::duration(state::PATIENCE_SECONDS),
+            "memory" => {
+                let name = &evidence::container(set, self.ordinal?, self.engine)?.name;
+                phrase::bytes(self.ordinal?.pod?.containers.iter().find(|one| one.name == *name)?.limits.memory_bytes?)
+            }
+            "unresolved" => network::why_unresolved(set, &self.reported)?,
+            "linked" => {
+                let is_prefix =
+                    |name: &&String| workload.template.containers.iter().any(|one| one.image_base().contains(*name));
+                let services = set.index.services_in(set.namespace()).iter().filter(|service| !service.is_headless());
+                services.map(|service| &service.meta.name).find(is_prefix)?.clone()
+            }
             "most" => nodes::most_down(set)?,
             "id" => self.member_id?.clone(),
             _ => return None,
@@ -431,7 +532,7 @@ fn next_placeholder(text: &str) -> Option<(&str, &str, &str)> {
 mod tests {
     use super::*;
 
-    const WORDS: &str = "name ns set database pod logs crashed pvc pv node pinned unpinned replica primary older alive corrected held original most id";
+    const WORDS: &str = "name ns set database pod logs crashed pvc pv node pinned unpinned replica primary older alive corrected held original waited patience memory unresolved linked most id";
 
     /// The texts of an option in which words are replaced.
     fn templates(choice: &Choice) -> Vec<&str> {

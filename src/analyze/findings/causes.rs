@@ -1,7 +1,7 @@
 //! Links each finding to the findings that explain it.
 //!
-//! Trouble spreads in one direction: node, volume, pod, member, database. A finding stays a cause unless all objects that it depends on
-//! have a finding of their own.
+//! Trouble spreads from a node to volumes, pods, members and the database, and back through probes: they fail, and restart members,
+//! because of the state of the database. A finding stays a cause unless all objects that it depends on have a finding of their own.
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "a finding without a rule here is a cause")]
 
@@ -9,13 +9,14 @@ use std::collections::HashMap;
 
 use itertools::Itertools;
 
+use super::network;
 use super::workload::{ordinals, services};
 use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::facts::leadership::is_receiving;
 use crate::analyze::facts::{Facts, PodState};
 use crate::analyze::{is_for_writes, is_primary_label};
 use crate::model::{
-    Code, Command, Finding, FindingRef, Form, Needs, PodManagement, Remedy, Severity, Subject, Topology, Variant,
+    Code, Command, Finding, FindingRef, Form, Needs, Pod, PodManagement, Remedy, Severity, Subject, Topology, Variant,
 };
 
 /// Findings about a PVC or a PV that keep a pod from starting.
@@ -51,7 +52,8 @@ const POD: &[Code] = &[
 const MEMBER: &[Code] = &[Code::SeparateCluster, Code::MemberNotServing, Code::PodWithoutMember, Code::ProbeFailed];
 
 /// Findings about a replica that explain why it is behind.
-const REPLICATION: &[Code] = &[Code::ReplicationBroken, Code::TimelineDiverged, Code::SlotMissing, Code::ReplayPaused];
+const REPLICATION: &[Code] =
+    &[Code::ServerIdShared, Code::ReplicationBroken, Code::TimelineDiverged, Code::SlotMissing, Code::ReplayPaused];
 
 /// Findings about members that run, but cannot reach each other.
 const NETWORK: &[Code] = &[Code::AddressesChanged, Code::NetworkPartition];
@@ -161,9 +163,34 @@ impl<'s, 'a> Causes<'s, 'a> {
     }
 
     fn direct(&self, finding: &Finding) -> Explanation<'s> {
-        if let Some((set, ordinal)) = self.database.ordinal_about(&finding.subject) {
-            return self.of_gated_pod(finding).or_else(|| self.of_ordinal(finding, set, ordinal));
-        }
+        let nearest = match self.database.ordinal_about(&finding.subject) {
+            Some((set, ordinal)) => self.of_gated_pod(finding).or_else(|| self.of_ordinal(finding, set, ordinal)),
+            None => self.of_database(finding),
+        };
+        nearest.or_else(|| self.of_connection(finding).map(|cause| vec![cause]))
+    }
+
+    /// Explains a failed connection by the network, or by the member that the error names.
+    fn of_connection(&self, finding: &Finding) -> Option<&'s Finding> {
+        let reported = network::is_symptom(finding).then(|| finding.reported())?;
+        let is_named = |other: &&OrdinalContext<'_>| {
+            matches!(&finding.subject, Subject::Pod(own) if *own != other.name)
+                && other.pod.is_some()
+                && is_stopped(other)
+                && network::hosts(&reported).any(|host| other.is_host(host))
+        };
+        let mut named = self.database.ordinals().filter(is_named).filter_map(|other| self.trouble_of(other));
+        named
+            .find(|trouble| !network::is_symptom(trouble))
+            .or_else(|| self.any(&[Code::NetworkBlocked, Code::SidecarInPath]))
+    }
+
+    /// The state of the database because of which the probes of all members fail.
+    fn unavailability(&self) -> Option<&'s Finding> {
+        self.about(&self.database.first().workload.database_subject(), UNAVAILABLE)
+    }
+
+    fn of_database(&self, finding: &Finding) -> Explanation<'s> {
         let one = |cause: Option<&'s Finding>| cause.map(|cause| vec![cause]);
         let scaled_away = || self.any(&[Code::ScaledAway]);
         let is_missing = |ordinal: &OrdinalContext<'_>| {
@@ -181,7 +208,9 @@ impl<'s, 'a> Causes<'s, 'a> {
                         && !self.database.ordinals().any(is_stopped)
                 };
                 let names = || self.any(&[Code::ServiceMissing, Code::ServiceSelectsNothing]).filter(needs_names);
-                one(self.any(NETWORK).or_else(scaled_away).or_else(names)).or_else(|| self.of_no_primary())
+                one(self.any(NETWORK).or_else(scaled_away).or_else(names))
+                    .or_else(|| self.of_no_primary())
+                    .or_else(|| self.of_explained_members())
             }
             Code::WritesToReplica => one(self.any(&[Code::SeparateCluster, Code::PrimaryBehind])),
             Code::AddressesChanged => one(self.any(&[Code::PrimaryBehind])),
@@ -244,11 +273,21 @@ impl<'s, 'a> Causes<'s, 'a> {
             Code::PodNotReady if is_running => suspect()
                 .or_else(|| pod(MEMBER))
                 .or_else(|| pod(REPLICATION))
-                .or_else(|| self.about(&self.database.first().workload.database_subject(), UNAVAILABLE))
+                .or_else(|| self.unavailability())
+                .or_else(|| pod(&[Code::PersistenceFails]))
                 .or_else(|| self.any(&[Code::ScaledAway]))
                 .or_else(|| pod(&[Code::ReplicaDisconnected])),
             Code::PodNotReady if matches!(ordinal.state, PodState::Failed(_)) => node(&[Code::NodePressure]),
-            Code::PodRestarting => node_down().or(removed).or_else(suspect),
+            Code::PodRestarting => node_down().or(removed).or_else(suspect).or_else(|| {
+                let state = self.any(&[Code::AlarmRaised]).or_else(|| pod(REPLICATION)).or_else(|| {
+                    pod(&[Code::ReplicaDisconnected]).and(self.any(&[Code::NetworkBlocked, Code::SidecarInPath]))
+                });
+                state.filter(|_| finding.variant == Some(Variant::KilledByProbe))
+            }),
+            Code::NodeShared => {
+                self.any(&[Code::PodPending]).filter(|one| one.variant == Some(Variant::SharedVolumeNode))
+            }
+            Code::DataReplaced => self.any(&[Code::SeparateCluster, Code::TimelineDiverged, Code::PrimaryBehind]),
             Code::PodNotReady => node_down().or_else(suspect),
             Code::VolumeFull => self
                 .about(&finding.subject, &[Code::ResizePending])
@@ -261,17 +300,21 @@ impl<'s, 'a> Causes<'s, 'a> {
             // In a split cluster, the member list is that of one side.
             Code::PodWithoutMember if self.any(SPLIT).is_some() => pod(SPLIT).or_else(|| self.any(SPLIT)),
             Code::PodWithoutMember if removed.is_some() && pod(&[Code::PodRestarting]).is_some() => node_down(),
-            Code::ProbeFailed | Code::PodWithoutMember | Code::NameMissing | Code::PersistenceFails => {
-                stopped().or_else(suspect).or_else(|| pod(&[Code::SeparateCluster])).or_else(|| {
+            Code::ProbeFailed | Code::PodWithoutMember | Code::NameMissing | Code::PersistenceFails => stopped()
+                .or_else(suspect)
+                .or_else(|| self.lost_data().filter(|_| finding.logged().is_empty()))
+                .or_else(|| pod(&[Code::SeparateCluster]))
+                .or_else(|| {
                     self.any(&[Code::NoPrimary]).filter(|_| {
                         finding.code == Code::ProbeFailed
                             && !matches!(finding.form, Form::Cause { .. })
                             && self.has_lost_quorum()
                     })
-                })
-            }
+                }),
             Code::MemberDown => stopped().or_else(|| self.any(NETWORK)).or_else(|| pod(MEMBER)),
             Code::ReplicaDisconnected | Code::LagHigh => pod(REPLICATION)
+                // A full sync needs a snapshot on the disk of the primary.
+                .or_else(|| self.about(&(&self.topology.primaries().next()?.pod).into(), &[Code::PersistenceFails]))
                 .or_else(|| self.any(&[Code::PrimaryBehind, Code::SeparateCluster]))
                 .or_else(|| self.any(NETWORK))
                 .or_else(|| self.source_trouble(ordinal))
@@ -368,6 +411,21 @@ impl<'s, 'a> Causes<'s, 'a> {
         self.of_each(|ordinal| !self.has_role(ordinal) && was_primary(ordinal))
     }
 
+    /// The findings of all members, if each has a cause of its own why it runs without serving.
+    fn of_explained_members(&self) -> Explanation<'s> {
+        let is_explained = |one: &&Finding| matches!(one.form, Form::Cause { .. }) && !one.logged().is_empty();
+        self.of_each(|_| true).filter(|all| all.iter().all(is_explained))
+    }
+
+    /// The lack of a PVC, if it has made all members start empty.
+    fn lost_data(&self) -> Option<&'s Finding> {
+        let installed = self.database.first().workload.meta.created?;
+        let is_replaced =
+            |pod: &Pod| pod.meta.created.is_some_and(|created| created.duration_since(installed).as_hours() > 0);
+        let is_lost = self.topology.serving().next().is_none() && self.database.pods().all(is_replaced);
+        self.any(&[Code::DataWithoutClaim]).filter(|_| is_lost)
+    }
+
     fn has_lost_quorum(&self) -> bool {
         let is_elected = self.topology.has_lost_majority
             || self.topology.is_peer_cluster()
@@ -408,7 +466,8 @@ impl<'s, 'a> Causes<'s, 'a> {
         let reader = |name: &str| self.database.ordinals().find(|other| other.name.as_str().replace('-', "_") == name);
         let readers = slots
             .map(|slot| slot.reader.as_ref().map_or_else(|| reader(&slot.name), |pod| self.database.ordinal_of(pod)));
-        readers.map(|reader| self.trouble_of(reader?)).collect()
+        let cut_off = |reader: &OrdinalContext<'_>| self.about(&(&reader.name).into(), &[Code::ReplicaDisconnected]);
+        readers.map(|reader| self.trouble_of(reader?).or_else(|| cut_off(reader?))).collect()
     }
 }
 

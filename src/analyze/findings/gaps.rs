@@ -47,7 +47,9 @@ fn consequence(context: &SetContext<'_>, recognised: &Recognised, gap: &Gap) -> 
             let is_pending = context.ordinals.iter().any(|ordinal| matches!(ordinal.state, PodState::Pending(_)));
             (has_claims && is_pending).then_some(("VolumeAttachments", "volumes that are attached to another node"))
         }
-        Resource::Logs => Some(("logs", "why containers crash")),
+        Resource::Logs => Some(("logs", "why containers fail")),
+        Resource::NetworkPolicies => Some(("NetworkPolicies", "blocked connections")),
+        Resource::Time => Some(("time", "ages, which end at the newest time in the objects")),
         Resource::Pods => Some(("pods", "the state of the members, and most other checks")),
         Resource::Claims => has_claims.then_some(("PVCs", "missing, pending and orphaned PVCs")),
         Resource::Volumes => has_claims.then_some(("PVs", "lost volumes, and the nodes that volumes are pinned to")),

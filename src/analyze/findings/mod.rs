@@ -16,7 +16,9 @@ pub(super) mod causes;
 pub(super) mod database;
 pub(super) mod evidence;
 mod gaps;
-mod runs;
+mod log;
+mod network;
+pub(super) mod runs;
 mod storage;
 mod workload;
 
@@ -38,6 +40,7 @@ pub(super) fn find<'a>(
     scaled_away::find(database, context, topology, orphaned_claims, &mut findings);
     claims::find(context, &mut findings);
     volumes::find(context, &mut findings);
+    volumes::find_single_zone(database, &mut findings);
     attachments::find(context, &mut findings);
     nodes::find(context, &mut findings);
     usage::find(context, &mut findings);
@@ -57,7 +60,11 @@ pub(super) fn find<'a>(
     runs::find(context, topology, &mut findings);
     gaps::find(context, recognised, &mut findings);
     responses::find_idle(context, topology, &mut findings);
+    for finding in &mut findings {
+        evidence::quote(database, engine, finding);
+    }
     advice::apply(database, context, engine, topology, &mut findings);
+    findings.extend(network::find(database, engine, topology, &findings));
     findings
 }
 

@@ -72,6 +72,10 @@
 - codes: [data-without-pvc]
   options:
     - save the data, then create the StatefulSet again with a volumeClaimTemplate at the data directory
+    - if all pods were replaced already, restore a backup
+- codes: [data-replaced]
+  options:
+    - stop the clients, dump the new data, and look for the old data on the volume; do not delete the PVC
 - codes: [volumes-in-one-zone, node-shared, zone-shared]
   options:
     - move members elsewhere with `migrate`, and add anti-affinity to the template
@@ -123,7 +127,7 @@
 - codes: [stale-primary, two-primaries]
   options:
     - compare their positions, and keep the member with the data that clients need; save the writes of the others, then re-clone them => stateful status {database} -n {ns} -o wide
-- codes: [network-partition, addresses-changed]
+- codes: [network-partition, addresses-changed, network-blocked, sidecar-in-path]
   options:
     - check the network between the members => get networkpolicies -n {ns}
 - codes: [no-primary]
@@ -163,7 +167,8 @@
     - check the write load of the primary, and the disk, the network and the long queries of the replica
 - codes: [persistence-fails]
   options:
-    - check whether its volume is full or read-only
+    - find the error in its log => logs {pod} -c {logs} -n {ns} --tail 50
+    - do not restart it before it has saved its data
 - codes: [archiving-fails]
   options:
     - repair the target or the credentials of `archive_command`; do not delete WAL files
@@ -223,7 +228,7 @@
     - compare the sentinel's `auth-pass` and TLS settings with those of the master, then check DNS and NetworkPolicies
 - codes: [sentinel-wrong-master]
   options:
-    - wait for a failover to end; otherwise point the sentinel to the master with `SENTINEL REMOVE` and `MONITOR`
+    - a failover takes at most a few minutes; if this lasts longer, point the sentinel to the master with `SENTINEL REMOVE` and `MONITOR`
 
 # Members and data
 
@@ -281,7 +286,7 @@
     - find the reason in the logs of the members
 - codes: [members-changing, cleanup-running]
   options:
-    - wait, and add or remove no member meanwhile
+    - add or remove no member meanwhile; its start is not recorded, so stop waiting after 30m without progress in the log
 - codes: [alarm-raised]
   engines: [rabbitmq]
   options:

@@ -3,16 +3,98 @@
 use std::collections::BTreeSet;
 
 use super::workload::nodes;
-use crate::analyze::facts::context::{ClaimContext, OrdinalContext, SetContext};
+use crate::analyze::facts::context::{ClaimContext, DatabaseContext, OrdinalContext, SetContext};
+use crate::analyze::facts::{Facts, state};
 use crate::model::{
     Change, Claim, Code, Command, Finding, HELPER_LABEL, PodManagement, PodName, RELOCATION_TAINT, Request, Resource,
-    RunState, Severity, Subject, Taint, Topology, Variant, Volume, copy_claim_name, relocation_taint_value,
-    retained_for,
+    RunState, Severity, Subject, Taint, Topology, UnfinishedRun, Variant, Volume, copy_claim_name,
+    relocation_taint_value, retained_for,
 };
 
 const ABANDONED_COPY: &str = "is a copy from an abandoned migration";
 const KEEP_GATE: &str =
     "delete the pods *-source and *-target, but keep *-gate: it fences the evicted primary until its `rebuild`";
+
+/// What a run causes for the members that it changes. A crash or a full volume is never planned.
+const OF_MEMBERS: &[Code] = &[
+    Code::PodMissing,
+    Code::PodPending,
+    Code::PodNotReady,
+    Code::ProbeFailed,
+    Code::NameMissing,
+    Code::MemberFenced,
+    Code::MemberDown,
+    Code::MemberNotServing,
+    Code::PodWithoutMember,
+    Code::ReplicaDisconnected,
+    Code::LagHigh,
+    Code::ClaimMissing,
+    Code::ClaimPending,
+    Code::ClaimTerminating,
+    Code::ClaimLost,
+    Code::VolumeOfAnotherClaim,
+];
+
+/// What a change of the primary causes for all members.
+const OF_PROMOTIONS: &[Code] = &[
+    Code::NoPrimary,
+    Code::WritesToReplica,
+    Code::WritesUnrouted,
+    Code::FormerPrimary,
+    Code::PoolerPaused,
+    Code::PoolerMisrouted,
+    Code::ReplicaDisconnected,
+    Code::SentinelWrongMaster,
+    Code::SyncStandbyMissing,
+    Code::SemiSyncOff,
+    Code::MinReplicasUnmet,
+];
+
+/// What any run may cause.
+const OF_RUNS: &[Code] = &[
+    Code::VolumeNodeCordoned,
+    Code::VolumeNodeTainted,
+    Code::VolumeReleased,
+    Code::VolumeRetained,
+    Code::PdbBlocks,
+    Code::SlotInactive,
+    Code::OnDeletePending,
+    Code::ResizePending,
+    Code::TemplateSmaller,
+    Code::ExclusionLeft,
+    Code::ClaimsOrphaned,
+    Code::MemberWithoutPod,
+];
+
+/// Makes the findings that a running plan causes its consequences. Their advice would work against it.
+pub(crate) fn attribute(database: &DatabaseContext<'_>, sets: &mut [Facts]) {
+    let mut running = database.first().index.runs().into_iter().flatten().filter(|run| run.state == RunState::Running);
+    let Some(run) = running.find(|run| sets.iter().any(|set| set.head.uid == run.workload)) else { return };
+    let all = || sets.iter().flat_map(|set| &set.findings);
+    let Some(plan) = all().find(|one| one.code == Code::UnfinishedRun).map(Finding::reference) else { return };
+    let planned: Vec<_> =
+        all().filter(|one| one.is_cause() && is_planned(database, run, one)).map(Finding::reference).collect();
+    for finding in sets.iter_mut().flat_map(|set| &mut set.findings) {
+        let was_cause = finding.is_cause();
+        finding.caused_by.retain(|cause| !planned.contains(cause));
+        if finding.is_cause() && (!was_cause || planned.contains(&finding.reference())) {
+            (finding.severity, finding.caused_by) = (Severity::Note, vec![plan.clone()]);
+            (finding.next, finding.options) = (None, Vec::new());
+        }
+    }
+}
+
+fn is_planned(database: &DatabaseContext<'_>, run: &UnfinishedRun, finding: &Finding) -> bool {
+    let is_changed = |(set, member): (&SetContext<'_>, &OrdinalContext<'_>)| {
+        let is_broken =
+            member.pod.is_some_and(|pod| pod.node.is_some() && state::broken_reason(pod, set.index.now()).is_some());
+        run.members.contains(&member.name) && !is_broken
+    };
+    OF_RUNS.contains(&finding.code)
+        || run.moves_primary
+            && (OF_PROMOTIONS.contains(&finding.code) || finding.variant == Some(Variant::OtherTimeline))
+        || OF_MEMBERS.contains(&finding.code) && database.ordinal_about(&finding.subject).is_some_and(is_changed)
+}
 
 pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Vec<Finding>) {
     let set = || context.workload.name();

@@ -2,8 +2,9 @@
 #
 #   codes     the findings; by default those that quote a log, a probe or the error of a client
 #   engines   the engines; by default all
-#   texts     one of them is in the evidence of the finding, in any case; written in lower case
+#   texts     one of them is in the evidence of the finding, or in the error that its member logs, in any case; written in lower case
 #   variant   or the finding has this `Variant`: our own words are never searched
+#   when, unless  a message is a hypothesis: all of these facts (`Fact`) must hold, or none of them. Otherwise it is only quoted.
 #   cause     replaces the predicate; begins with a verb, and {its} becomes "their" for several objects
 #   critical  raises the severity
 #   common    the texts also occur in the logs of healthy servers, so only the last lines count
@@ -103,7 +104,8 @@
   cause: fits on no node, because the attach limit is reached
   cumulative: true
   options:
-    - add a node in the zone of its volume, or move other pods with volumes away => get volumeattachments
+    - add a node in the zone of the volume of {unpinned}
+    - move other pods with volumes away => get volumeattachments
 - codes: [pod-pending]
   texts: [didn't find available persistent volumes, did not have enough free storage]
   cause: fits on no node, because none can provide {its} volume
@@ -121,7 +123,8 @@
   cause: fits on no node, because other pods exclude it
   cumulative: true
   options:
-    - add a node that can use its volumes, or relax the rule in the template => get pods -n {ns} -o wide
+    - add a node that can use the volumes of {unpinned}
+    - move those pods; a relaxed rule would let members share a node => get pods -n {ns} -o wide
 - codes: [pod-pending]
   texts: [volume node affinity conflict, match persistentvolume's node affinity, no available volume zone]
   cause: fits on no node that can use {its} volume
@@ -168,6 +171,11 @@
   options:
     - create the missing Secret, ConfigMap or key with its previous content, or correct the template => describe pod {pod} -n {ns}
 - codes: [pod-pending]
+  texts: [setting volume ownership]
+  cause: waits while the kubelet applies fsGroup to every file
+  options:
+    - "do not delete it while the number of files grows; `fsGroupChangePolicy: OnRootMismatch` avoids this next time"
+- codes: [pod-pending]
   texts: [mountvolume., attachvolume., mapvolume., unable to attach or mount]
   cause: cannot mount a volume
   options:
@@ -207,9 +215,13 @@
 - codes: [pod-restarting, pod-not-ready]
   texts: [oomkilled]
   cause: runs out of memory
-  why: the container exceeded its memory limit
-  options:
+  why: the container exceeded its memory limit of {memory}
+  options: &memory
     - raise the memory limit, or lower the heap and cache sizes of the database => describe pod {pod} -n {ns}
+- codes: [pod-restarting, pod-not-ready]
+  texts: [oomkilled]
+  cause: runs out of memory
+  options: *memory
 
 # Disks and permissions
 
@@ -234,7 +246,13 @@
   options:
     - expand the volumes, if one of them is the full disk => RESIZE; they cannot shrink again
     - find the full disk in the log => logs {pod} -c {crashed} -n {ns} --previous
-    - free space, or move the data to a larger volume
+    - free space, or move the data to a larger disk
+- texts: [read-only file system]
+  when: [outside-claims]
+  cause: cannot write to a read-only path outside {its} PVCs
+  why: the root file system, a ConfigMap or a Secret is read-only by design; its storage has not failed
+  options:
+    - mount an emptyDir at that directory, or turn off `readOnlyRootFilesystem` in the template => describe pod {pod} -n {ns}
 - texts: [read-only file system]
   cause: cannot write to a read-only file system
   critical: true
@@ -266,17 +284,34 @@
     - invalid credentials
   cause: has a password that the database rejects
   why: pvc/{pvc} is {older} older than the StatefulSet, so it probably has the password of an earlier installation
+  unless: [only-logged]
   common: true
   options:
     - put the old password into the Secret, or set the new one in the database
     - or, only if the old data is not needed, reinstall with a new PVC
 - texts: *passwords
+  when: [new-volume, restarted]
+  unless: [only-logged, others-serve]
+  cause: has a password that the database rejects
+  why: it has restarted on a new volume; if that interrupted its initialisation, the password was never set
+  common: true
+  options:
+    - if it has never served, give its probes more time, and start again with a new PVC
+- texts: *passwords
   cause: has a password that the database rejects
   why: a database reads the password from its Secret only when it is initialised or, like Redis, when it starts
+  unless: [only-logged]
   common: true
   options:
     - put the previous password into the Secret, or set the new one in the database
-- texts: [certificate has expired, certificate expired, certificateexpiredexception, certificate_expired]
+- texts: &expired [certificate has expired, certificate expired, certificateexpiredexception, certificate_expired]
+  when: [others-serve]
+  cause: cannot connect because a certificate has expired
+  why: the members that serve may still have the old certificate in memory
+  common: true
+  options:
+    - renew the certificate if its Secret has the expired one; then make the other members reload it
+- texts: *expired
   cause: uses a certificate that has expired
   common: true
   options:
@@ -300,7 +335,7 @@
   options:
     - save the writes of the other members, then empty them, and add them to {original}
 - codes: [replica-disconnected]
-  texts: [access denied for user, authentication requires secure connection, authentication failed]
+  texts: [access denied for user, authentication requires secure connection, authentication failed, unable to auth]
   cause: cannot log in to {its} primary
   options:
     - make the account for replication and the settings of the replica agree, then start replication; it needs no re-clone
@@ -311,12 +346,8 @@
     - re-clone it from the primary => REBUILD
 - codes: [member-not-serving]
   texts: [quorum]
+  unless: [only-logged]
   suspect: pod-not-ready
-- codes: [probe-failed]
-  texts: [patroni reports state stopped, patroni reports state start failed, patroni reports state crashed]
-  cause: has a PostgreSQL server that is not running
-  options:
-    - find in the log of Patroni why it does not start it => logs {pod} -c {logs} -n {ns} --tail 50
 
 # PostgreSQL
 
@@ -368,27 +399,33 @@
   cause: has a damaged lock file
   options:
     - only if no other pod mounts the volume, delete postmaster.pid in the data directory
-- engines: *postgres
-  texts: [the database system is starting up, the database system is in recovery mode, not yet accepting connections]
-  cause: is still starting or recovering
-  codes: [pod-not-ready, probe-failed]
-  options:
-    - "wait, and do not restart it: the recovery would start again => logs {pod} -c {logs} -n {ns} --tail 20"
 - texts: [too many clients, remaining connection slots, too many connections, max number of clients]
+  unless: [serves]
   cause: has no free connections
   codes: [pod-not-ready, probe-failed]
   options:
     - find the clients that keep connections open; add a pooler, or raise the limit
-- texts: [superuser password is not specified, password option is not specified, environment variable is empty or not set]
+- texts: &uninitialised [superuser password is not specified, password option is not specified, environment variable is empty or not set]
+  when: [new-volume]
+  cause: has no password for {its} initialisation
+  options: &variable
+    - set the variable that the log names => logs {pod} -c {logs} -n {ns} --previous
+- texts: *uninitialised
   cause: has no password for {its} initialisation
   why: its data directory is empty; if it should have data, check the mount path first
-  options:
-    - set the variable that the log names => logs {pod} -c {logs} -n {ns} --previous
+  options: *variable
 
 # MySQL, MariaDB
 
 - engines: &mysql [mysql, mariadb]
-  texts: [may not be safe to bootstrap, is not safe to bootstrap, failed to reach primary view]
+  texts: &galera [may not be safe to bootstrap, is not safe to bootstrap, failed to reach primary view]
+  when: [others-serve]
+  cause: does not find the Galera cluster, although that runs
+  suspect: service-missing
+  options:
+    - check its cluster address and the network to the other members; do not bootstrap it => logs {pod} -c {logs} -n {ns} --previous
+- engines: *mysql
+  texts: *galera
   cause: finds no Galera cluster to join
   critical: true
   why: after all members have stopped, only the one with the newest data may start the cluster
@@ -423,17 +460,12 @@
     - start {replica} empty, and resync it from the master => REBUILD
     - "if it was the master, first save the data of a replica or promote it: replicas resync from the repaired file"
     - copy the file, then repair it (`redis-check-aof --fix`), which discards everything after the damage
-- engines: [redis]
-  texts: [loading the dataset in memory]
-  cause: is still loading {its} data
-  codes: [pod-not-ready, probe-failed]
-  options:
-    - wait; the liveness probe must allow for that time => logs {pod} -c {logs} -n {ns} --tail 20
 
 # MongoDB
 
 - engines: [mongodb]
   texts: [featurecompatibilityversion, wrong mongod version, too recent to start up]
+  unless: [only-logged]
   cause: has data of another version of the database
   options: *version
 - engines: [mongodb]
@@ -474,6 +506,7 @@
 # Elasticsearch, OpenSearch
 
 - texts: [vm.max_map_count]
+  unless: [only-logged]
   cause: needs a higher vm.max_map_count on {its} node
   options:
     - set vm.max_map_count=262144 on the nodes, or `node.store.allow_mmap=false`
@@ -567,36 +600,102 @@
 
 # Any engine. These texts also occur in the messages above.
 
-- texts: [got signal 11, segmentation fault, sigsegv, exit code 139]
+- texts: [got signal 11, segmentation fault, sigsegv]
   cause: crashes with a segmentation fault
   options:
     - look for a known defect of this version, or damaged data, in the stack trace => logs {pod} -c {logs} -n {ns} --previous
+- texts: [bus error, sigbus, exit code 135]
+  cause: crashes with a bus error
+  why: usually its node has huge pages that the pod may not use, or /dev/shm is full
+  options:
+    - request huge pages in the template, or turn them off in the database => describe node {node}
+- texts: ["tcp://10.", "tcp://172.", port is deprecated]
+  codes: [pod-restarting]
+  unless: [only-logged]
+  cause: takes a variable of a Service for {its} own setting
+  why: service/{linked} puts a variable NAME_PORT=tcp://ADDRESS into every pod of the namespace
+  options:
+    - "set `enableServiceLinks: false` in the template, then delete the pod"
+- texts: [command not found, executable file not found]
+  codes: [pod-restarting, pod-not-ready]
+  unless: [only-logged]
+  cause: runs a program that {its} image does not have
+  options:
+    - change that probe or command in the template, or return to an image that has it => rollout history statefulset/{set} -n {ns}
 - texts: [outofmemoryerror, cannot allocate memory, out of memory]
   cause: runs out of memory
   common: true
   options:
     - raise the memory limit together with the heap size of the database => describe pod {pod} -n {ns}
 - texts: [unrecognized configuration parameter, contains errors, unknown variable, unknown setting, fatal config file error, unrecognized option, configexception, "invalid yaml", flag provided but not defined]
+  unless: [only-logged]
   cause: has an invalid configuration
   why: other members may fail in the same way when they restart
   options:
     - correct the setting that the log names => logs {pod} -c {logs} -n {ns} --previous
 - texts: [permission denied for] # SQL, not a file
   codes: [pod-restarting, pod-not-ready, probe-failed]
-- texts: [could not translate host name, unknownhostexception, no such host, name or service not known, nxdomain, can't resolve instance hostname, failed to resolve hostname]
+- texts: &unresolved [could not translate host name, unknownhostexception, no such host, name or service not known, nxdomain, can't resolve instance hostname, failed to resolve hostname]
+  cause: cannot resolve a host name
+  why: "{unresolved}"
+  suspect: service-missing
+  common: true
+  options:
+    - correct that, or the name in the configuration => get services -n {ns}
+- texts: *unresolved
   cause: cannot resolve a host name
   suspect: service-missing
   common: true
   options:
     - check the name, and DNS; a pod that is not ready has a name only with publishNotReadyAddresses => get services -n {ns}
-- texts: [": permission denied", (permission denied), '"permission denied', accessdeniedexception, operation not permitted, errno 13, "errno: 13"]
+- texts: &denied [": permission denied", (permission denied), '"permission denied', accessdeniedexception, operation not permitted, errno 13, "errno: 13"]
+  when: [file-share]
+  cause: has no permission for a file
+  why: its volume is an NFS or SMB share, which ignores fsGroup and may allow neither chown nor locks
+  common: true
+  options:
+    - use a StorageClass with disks, or set the owner in the export or the mount options => describe pv {pv}
+- texts: *denied
   cause: has no permission for a file
   common: true
   options:
-    - compare runAsUser and fsGroup in the template with the owner of the files; NFS and hostPath volumes ignore fsGroup, and SMB shares do not suit most databases => get statefulset {set} -n {ns} -o yaml
-- codes: [pod-restarting]
-  texts: [liveness probe failed, startup probe failed, liveness probe errored]
-  cause: is restarted by {its} own probe
-  why: a recovery that takes longer than the probe allows never ends
+    - compare runAsUser and fsGroup in the template with the owner of the files; hostPath volumes ignore fsGroup => get statefulset {set} -n {ns} -o yaml
+
+# States whose cause is not known. They come last, so that an error in the log is preferred.
+
+- codes: [probe-failed]
+  texts: [patroni reports state stopped, patroni reports state start failed, patroni reports state crashed]
+  cause: has a PostgreSQL server that is not running
   options:
-    - if the log shows a slow start, add a startup probe or allow more time => logs {pod} -c {logs} -n {ns} --previous
+    - find in the log of Patroni why it does not start it => logs {pod} -c {logs} -n {ns} --tail 50
+- texts: &starting [the database system is starting up, the database system is in recovery mode, not yet accepting connections, loading the dataset in memory, patroni reports state starting]
+  codes: [pod-not-ready, probe-failed]
+  unless: [overdue, only-logged]
+  cause: is still starting or recovering
+  why: this has lasted {waited}
+  options:
+    - "wait, and do not restart it: it would start again. Stop waiting after {patience} without progress in its log => logs {pod} -c {logs} -n {ns} --tail 20"
+- texts: *starting
+  codes: [pod-not-ready, probe-failed]
+  when: [overdue]
+  cause: does not finish starting
+  why: it has had up to {waited}; a replica never does if it needs changes that its primary has removed
+  options:
+    - wait only if its log shows progress => logs {pod} -c {logs} -n {ns} --tail 20
+    - "otherwise re-clone {replica} from the primary (Patroni: `patronictl reinit`) => REBUILD"
+- codes: [pod-not-ready]
+  texts: [readiness probe, startup probe]
+  when: [serves]
+  cause: fails {its} readiness probe although the server works
+  why: the probe asks for more than that, or is wrong; no Service sends clients to the pod meanwhile
+  options:
+    - compare the command, the port and the timeout of the probe with the state of the database => describe pod {pod} -n {ns}
+- codes: [pod-restarting]
+  variant: killed-by-probe
+  cause: is restarted by {its} own probe
+  options:
+    - if the server works or is still starting, give the probe more time, or add a startup probe; otherwise mend what it reports => logs {pod} -c {logs} -n {ns} --previous
+- codes: [pod-restarting]
+  when: [sidecar]
+  cause: has a sidecar that keeps failing
+  why: the server itself works, so its data needs no repair

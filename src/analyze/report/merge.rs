@@ -6,7 +6,7 @@ use itertools::Itertools;
 
 use super::MergedFinding;
 use crate::analyze::{findings, names};
-use crate::model::{FindingRef, Form, Subject};
+use crate::model::{Code, FindingRef, Form, Subject};
 use crate::phrase;
 
 /// Merges and sorts the findings of each StatefulSet of a database. A merged finding has the subject and the commands of the first one.
@@ -57,12 +57,24 @@ fn group(findings: Vec<MergedFinding>) -> Vec<Group> {
 fn key(finding: &MergedFinding) -> Option<impl Eq + std::hash::Hash + use<>> {
     let MergedFinding { severity, code, subject, message, why, form, .. } = finding;
     let evidence = match form {
-        Form::Symptom => message.evidence.clone(),
+        Form::Symptom => message
+            .evidence
+            .as_deref()
+            .map(|text| if *code == Code::PodRestarting { without_numbers(text) } else { text.to_owned() }),
         Form::Cause { .. } => None,
         Form::Alone | Form::Sentence => return None,
     };
-    let texts = (message.predicate.clone(), evidence, why.clone());
+    let texts = (
+        message.predicate.clone(),
+        evidence,
+        if matches!(form, Form::Cause { .. }) { without_numbers(why) } else { why.clone() },
+    );
     Some((std::mem::discriminant(subject), *severity, *code, texts, finding.is_cause()))
+}
+
+/// Members that fail in the same way differ in their counts and times.
+fn without_numbers(text: &str) -> String {
+    text.split(' ').filter(|word| !word.contains(|letter: char| letter.is_ascii_digit())).collect()
 }
 
 fn merge((mut first, others): Group, merged_into: &HashMap<FindingRef, FindingRef>) -> MergedFinding {
@@ -86,7 +98,7 @@ fn merge((mut first, others): Group, merged_into: &HashMap<FindingRef, FindingRe
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{Code, Finding, Severity};
+    use crate::model::{Finding, Severity};
 
     fn finding(severity: Severity, name: &str, predicate: &str) -> Finding {
         Finding::new(severity, Code::PodPending, Subject::Pod(name.into()), predicate)

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::facts::{Facts, Head, OrphanedClaim, Row};
 use crate::engines;
-use crate::model::{Code, Command, Finding, FindingRef, Form, Remedy, Severity, Subject, Wording, WorkloadName};
+use crate::model::{Code, Command, Finding, FindingRef, Form, Quote, Remedy, Severity, Subject, Wording, WorkloadName};
 
 /// Everything that `status` shows about one StatefulSet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -52,10 +52,13 @@ impl Report {
 
     /// The first reason why it fails `--check`. Without a known engine there is nothing to measure, so ready pods are enough.
     pub fn doubt(&self) -> Option<String> {
-        let Head { ready, replicas, verdict, engine, .. } = &self.head;
+        let Head { verdict, engine, .. } = &self.head;
         let is_doubt = |finding: &&MergedFinding| {
             finding.severity != Severity::Note
-                || matches!(finding.code, Code::NotRead | Code::ProbeFailed | Code::CredentialsMissing)
+                || matches!(
+                    finding.code,
+                    Code::NotRead | Code::ProbeFailed | Code::CredentialsMissing | Code::UnfinishedRun
+                )
         };
         if let Some(finding) = self.first_problem() {
             return Some(finding.message.summary());
@@ -65,8 +68,8 @@ impl Report {
         {
             return Some(finding.message.to_string());
         }
-        if ready != replicas || verdict.alarm.is_some() {
-            return Some(verdict.with_alarm(&format!("{ready}/{replicas} ready")));
+        if !self.head.is_ready() || verdict.alarm.is_some() {
+            return Some(verdict.with_alarm(&format!("{} ready", self.head.readiness())));
         }
         let unmeasured =
             self.rows.iter().find(|row| !engines::is_generic(&engine.engine) && row.role.value().is_none())?;
@@ -81,16 +84,14 @@ impl Report {
     pub fn of_database(reports: &[Self]) -> Cow<'_, Self> {
         let [first, _, ..] = reports else { return Cow::Borrowed(&reports[0]) };
         let findings = merge::of_database(reports.iter().flat_map(|report| &report.findings));
-        let sum =
-            |count: fn(&Head) -> u32| reports.iter().map(|report| count(&report.head)).fold(0, u32::saturating_add);
         let head = Head {
             name: first
                 .head
                 .database
                 .as_ref()
                 .map_or_else(|| first.head.name.clone(), |one| WorkloadName(one.name.clone())),
-            replicas: sum(|head| head.replicas),
-            ready: sum(|head| head.ready),
+            replicas: reports.iter().map(|one| one.head.replicas).fold(0, u32::saturating_add),
+            ready: reports.iter().try_fold(0, |sum, one| Some(one.head.ready?.saturating_add(sum))),
             ..first.head.clone()
         };
         let rows = reports.iter().flat_map(|report| report.rows.clone()).collect();
@@ -114,6 +115,8 @@ pub struct MergedFinding {
     /// The object and what is wrong with it, then after a colon the evidence; without a full stop.
     #[cfg_attr(test, schemars(with = "String"))]
     pub message: Wording,
+    /// Events and log lines that may explain it.
+    pub quotes: Vec<Quote>,
     /// The consequence, as a fragment; empty if the message is enough.
     pub why: String,
     /// The command to run, if there is one.
@@ -136,8 +139,8 @@ pub struct MergedFinding {
 impl From<Finding> for MergedFinding {
     fn from(finding: Finding) -> Self {
         let (message, name) = (finding.wording(), finding.qualified(finding.subject.name()));
-        let Finding { severity, code, subject, form, why, next, options, caused_by, .. } = finding;
-        Self { severity, code, subject, message, why, next, options, caused_by, others: Vec::new(), name, form }
+        let Finding { severity, code, subject, form, quotes, why, next, options, caused_by, .. } = finding;
+        Self { severity, code, subject, message, quotes, why, next, options, caused_by, others: Vec::new(), name, form }
     }
 }
 

@@ -28,9 +28,22 @@ fn a_pending_pod_shows_the_schedulers_reason() {
     let finding = cluster.finding(Code::PodPending);
     assert_eq!(
         finding.message.to_string(),
-        "pod/db-2 fits on no node, because its requests exceed the free resources: 0/3 nodes are available: 3 Insufficient memory"
+        "pod/db-2 fits on no node: volume pinned to node/node-3; node-3: too little free memory"
     );
-    assert_eq!(commands(&finding).last().unwrap(), "kubectl describe pod db-2 -n shop");
+    assert!(finding.options.iter().all(|option| !option.action.contains("add a node")), "{finding:?}");
+}
+
+#[test]
+fn a_node_name_in_the_template_is_held_against_the_nodes() {
+    let cluster = TestCluster::with(|cluster| {
+        unscheduled(cluster, 2, "");
+        cluster.pod(2).meta.created = ago(300);
+        cluster.set().template.scheduling.node_name = Some("old".into());
+    });
+    assert_eq!(
+        cluster.finding(Code::PodPending).message.to_string(),
+        "pod/db-2 skips the scheduler because of nodeName: node/old does not exist"
+    );
 }
 
 #[test]
@@ -75,12 +88,16 @@ fn a_running_init_container_is_named() {
 
 #[test]
 fn a_pod_that_is_not_ready_shows_duration_and_reason() {
-    let cluster = TestCluster::with(|cluster| cluster.not_ready(1));
+    let mut cluster = TestCluster::with(|cluster| cluster.not_ready(1));
+    let predicate = cluster.finding(Code::PodNotReady).message.predicate;
+    assert_eq!(predicate, "fails its readiness probe although the server works");
+    cluster.member(1).role = crate::model::Known::unknown("not queried");
+    cluster.member(1).receiving = None;
     assert_eq!(
         cluster.finding(Code::PodNotReady).message.to_string(),
         "pod/db-1 has not been ready for 10m: container postgres fails its readiness probe"
     );
-    assert_eq!(cluster.report().head.ready, 2);
+    assert_eq!(cluster.report().head.ready, Some(2));
     assert!(!TestCluster::healthy().has_finding(Code::PodNotReady));
 }
 
@@ -171,7 +188,7 @@ fn a_crash_loop_shows_the_last_exit_code_and_its_meaning() {
         finding.message.to_string(),
         "pod/db-1 runs out of memory: container postgres restarted 7 times, last exit code 137 (OOMKilled), 90s ago"
     );
-    assert_eq!(finding.why, "the container exceeded its memory limit");
+    assert_eq!(finding.why, "", "it has no memory limit that it could exceed");
     assert!(!cluster.has_finding(Code::PodNotReady));
     let why = "container postgres: CrashLoopBackOff, exit code 137 (OOMKilled)";
     assert_eq!(cluster.row(1).state, PodState::NotReady(why.to_owned()));
@@ -216,7 +233,7 @@ fn without_uids_pods_are_matched_by_owner_name() {
             pod.meta.owners = vec![OwnerReference { uid: "".into(), ..owner("StatefulSet", "db") }];
         }
     });
-    assert_eq!(cluster.report().head.ready, 3);
+    assert_eq!(cluster.report().head.ready, Some(3));
 }
 
 #[test]

@@ -136,7 +136,7 @@ fn a_report_does_not_depend_on_the_other_statefulsets() {
     }
     let reports = analyze(&snapshot, &criteria());
     assert_eq!(reports.len(), 1000);
-    assert_eq!(reports[999].head.ready, 10);
+    assert_eq!(reports[999].head.ready, Some(10));
     let alone =
         Report::of_sets(Analysis::new(&snapshot, &criteria()).database(&[&snapshot.workloads[7]]).sets).remove(0);
     assert_eq!(alone, reports[7]);

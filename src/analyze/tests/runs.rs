@@ -2,7 +2,7 @@
 
 use super::build::TestCluster;
 use crate::model::{
-    Code, FENCE_LABEL, FENCED_UID, Known, RELOCATION_TAINT, Role, RunState, Subject, Taint, UnfinishedRun,
+    Code, FENCE_LABEL, FENCED_UID, Known, RELOCATION_TAINT, Role, RunState, Severity, Subject, Taint, UnfinishedRun,
     relocation_taint_value,
 };
 
@@ -18,6 +18,8 @@ fn without_db_0(states: &[RunState], role_of_db_1: Role) -> TestCluster {
         summary: String::new(),
         changes: Vec::new(),
         is_migration: false,
+        members: vec!["db-0".into()],
+        moves_primary: true,
         state,
     };
     cluster.snapshot.runs = Some(states.iter().map(run).collect());
@@ -67,4 +69,21 @@ fn a_taint_is_only_removed_if_no_other_member_was_promoted() {
 fn an_older_abandoned_promotion_does_not_hide_an_evicted_primary() {
     let states = [RunState::Abandoned { needs_fence: false }, RunState::PrimaryEvicted];
     assert_eq!(removes_taint(&states, Role::Primary), [false]);
+}
+
+#[test]
+fn a_running_plan_explains_what_it_causes_and_nothing_else() {
+    let causes = |cluster: &TestCluster| {
+        let acute =
+            cluster.report().findings.into_iter().filter(|one| one.is_cause() && one.severity != Severity::Note);
+        acute.map(|one| one.subject.id()).collect::<Vec<_>>()
+    };
+    let mut running = without_db_0(&[RunState::Running], Role::Replica);
+    assert_eq!(causes(&running), [""; 0]);
+    let planned = running.finding(Code::NoPrimary);
+    assert_eq!((planned.caused_by[0].code, planned.next, planned.options), (Code::UnfinishedRun, None, vec![]));
+
+    running.not_ready(2);
+    assert_eq!(causes(&running), ["pod/db-2"]);
+    assert_eq!(causes(&without_db_0(&[], Role::Replica)), ["statefulset/db"]);
 }

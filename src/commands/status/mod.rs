@@ -59,7 +59,7 @@ pub struct Args {
     /// Show the members on this node in all namespaces, unless -n is given, and what `drain` would do with each
     #[arg(long, value_name = "NODE", conflicts_with = "names")]
     node: Option<String>,
-    /// Read a file or directory instead of a cluster: a snapshot, or output of kubectl -o yaml|json; - is standard input
+    /// Read a file, directory, .tar.gz or .zip instead of a cluster: a snapshot, or output of kubectl -o yaml|json; - is standard input
     #[arg(long, value_name = "FILE|DIR|-", value_hint = clap::ValueHint::AnyPath,
           value_parser = clap::builder::NonEmptyStringValueParser::new())]
     from: Option<String>,
@@ -195,7 +195,15 @@ impl<'a> StatusView<'a> {
             Some(draft) => self.context.ui.show_draft_during(&draft, probing).await?,
         }
         if self.reads_details() {
-            read_diagnostics(cluster, &request.scope, Diagnostics::WithOutput, Keep::Nothing, &mut collected).await?;
+            read_diagnostics(
+                cluster,
+                &request.scope,
+                &self.criteria(),
+                Diagnostics::WithOutput,
+                Keep::Nothing,
+                &mut collected,
+            )
+            .await?;
         }
         drop(progress);
         let traffic = cluster.traffic();
@@ -285,6 +293,7 @@ impl<'a> StatusView<'a> {
             ));
         }
         contents.snapshot.select(|set| self.names.is_empty() || self.names.iter().any(|name| set.is_called(name)));
+        contents.record_gaps();
         if let Some(node) = &self.node {
             select_on_node(&mut contents.snapshot, node)?;
         }

@@ -77,7 +77,7 @@ impl StatusView<'_> {
             // No wait mends a precaution, and a drain causes some: members that moved now share a node.
             report.findings.retain(|finding| !finding.code.is_precaution() || finding.code == Code::NotRead);
             // A partial drain leaves members running on its cordoned node, and continues only after this wait.
-            if report.head.ready == report.head.replicas {
+            if report.head.is_ready() {
                 report.findings.retain(|finding| finding.code != Code::VolumeNodeCordoned);
             }
             let why = report.doubt().or_else(|| self.situation(snapshot, first)?.out_of_sync());

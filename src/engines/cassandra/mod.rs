@@ -71,5 +71,7 @@ pub(super) const ENGINE: Engine = Engine {
         risk: Some("may start a cluster of its own, or a seed, which joins without data"),
         ..AdditionMethod::BY_TEMPLATE
     },
+    peer_ports: &[7000],
+    log_files: Some("/var/log/cassandra/system.log"),
     ..Engine::UNKNOWN
 };

@@ -145,6 +145,8 @@ pub(super) const ENGINE: Engine = Engine {
     fixed_settings: postgres::ENGINE.fixed_settings,
     restart: postgres::ENGINE.restart,
     addition: AdditionMethod::by_template_or("SELECT citus_add_node(HOST, PORT)"),
+    peer_ports: &[5432],
+    log_files: postgres::ENGINE.log_files,
     ..Engine::UNKNOWN
 };
 

@@ -52,6 +52,8 @@ pub(super) const ENGINE: Engine = Engine {
     operations: removal::OPERATIONS,
     fixed_settings: FixedSettings { memory: "--cache, --max-sql-memory", cpu: "GOMAXPROCS" },
     addition: AdditionMethod { joining: Joining::TemplateOnEmptyVolume, ..AdditionMethod::BY_TEMPLATE },
+    peer_ports: &[26257],
+    log_files: Some("/cockroach/cockroach-data/logs/cockroach.log"),
     ..Engine::UNKNOWN
 };
 

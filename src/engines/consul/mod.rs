@@ -61,6 +61,7 @@ pub(super) const ENGINE: Engine = Engine {
     role_probes: &[ID],
     operations: OPERATIONS,
     addition: AdditionMethod::by_template_or("consul join"),
+    peer_ports: &[8300, 8301],
     ..Engine::UNKNOWN
 };
 

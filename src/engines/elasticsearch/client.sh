@@ -68,9 +68,10 @@ find_base_url() {
           if [ -z "$password" ]; then no_credentials "HTTP 401: the container has no password"; fi
           failed "HTTP 401: the password of $user was rejected" ;;
         '{'*) return ;;
+        *'not initialized'*) again "HTTP 503: its security plugin is not initialized" ;;
       esac
     done
   done
-  again "no response on port $port"
+  again "no valid response on port $port"
 }
 find_base_url

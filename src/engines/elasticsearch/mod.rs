@@ -72,5 +72,6 @@ pub(super) const ENGINE: Engine = Engine {
     role_probes: &[node::ID],
     operations: operations::OPERATIONS,
     fixed_settings: FixedSettings::JVM,
+    peer_ports: &[9300],
     ..Engine::UNKNOWN
 };

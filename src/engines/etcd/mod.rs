@@ -49,5 +49,6 @@ pub(super) const ENGINE: Engine = Engine {
     quorum_ports: &[2380],
     operations: Operations { id_lookup: client::id_lookup, servers: client::SERVERS, ..client::OPERATIONS },
     addition: AdditionMethod { joining: Joining::Steps(addition::addition), ..AdditionMethod::VERIFIED },
+    peer_ports: &[2380],
     ..Engine::UNKNOWN
 };

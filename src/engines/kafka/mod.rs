@@ -58,5 +58,6 @@ pub(super) const ENGINE: Engine = Engine {
     operations: Operations { pipes: &[(removal::NO_INPUT, removal::ADD_CONTROLLER)], ..removal::OPERATIONS },
     fixed_settings: FixedSettings::JVM,
     addition: AdditionMethod::by_template_or("kafka-metadata-quorum.sh add-controller"),
+    peer_ports: &[9093],
     ..Engine::UNKNOWN
 };

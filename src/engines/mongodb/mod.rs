@@ -61,6 +61,8 @@ pub(super) const ENGINE: Engine = Engine {
         manual_command: Some("rs.add(HOST)"),
         ..AdditionMethod::VERIFIED
     },
+    peer_ports: &[27017],
+    log_files: Some("/var/log/mongodb/mongod.log /var/log/mongodb-mms-automation/mongodb.log"),
     ..Engine::UNKNOWN
 };
 

@@ -78,6 +78,7 @@ fn member(probed: &ProbedPod<'_>, server: &Server) -> Member {
         shown_as: state(server).map(one_line),
         position: server.status("wsrep_last_committed").map(one_line),
         sessions: server.count_sessions(),
+        data_directory: server.variable("datadir").map(str::to_owned),
         system_id: server.status("wsrep_cluster_state_uuid").map(one_line),
         replication: server.status("wsrep_cluster_status").map(one_line),
         ..Member::unknown(probed.pod.name(), "")

@@ -91,6 +91,7 @@ fn member(probed: &ProbedPod<'_>, server: &Server, primary: Option<&Server>) -> 
         role: Known::Value(role),
         position: server.executed_gtids().map(|history| history.to_string()).filter(|position| !position.is_empty()),
         sessions: server.count_sessions(),
+        data_directory: server.variable("datadir").map(str::to_owned),
         system_id: server.variable("group_replication_group_name").map(str::to_owned),
         replication: state,
         ..Member::unknown(probed.pod.name(), "")

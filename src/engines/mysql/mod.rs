@@ -71,6 +71,8 @@ pub(super) const MYSQL: Engine = Engine {
     copies: Copies { follow_empty: FollowEmpty::FirstPeer, ..Copies::USUAL },
     fixed_settings: FixedSettings { memory: "innodb_buffer_pool_size", cpu: "its I/O and replication threads" },
     addition: AdditionMethod { risk: Some("may start a second primary"), ..AdditionMethod::BY_TEMPLATE },
+    peer_ports: &[3306, 4444, 4567, 4568, 33061],
+    log_files: Some("/var/log/mysql/error.log /var/log/mysqld.log /var/lib/mysql/*.err /var/lib/mysql/*error.log"),
     ..Engine::UNKNOWN
 };
 

@@ -87,6 +87,7 @@ fn member(
         role: Known::Value(role(probed_pods, server)),
         position: server.executed_gtids().map(|history| history.to_string()).filter(|position| !position.is_empty()),
         sessions: server.count_sessions(),
+        data_directory: server.variable("datadir").map(str::to_owned),
         followers: Some(followers(probed_pods, probed, server)),
         ..Member::unknown(probed.pod.name(), "")
     };

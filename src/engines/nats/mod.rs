@@ -40,5 +40,6 @@ pub(super) const ENGINE: Engine = Engine {
     is_verified: true,
     role_probes: &[server::ID],
     operations: removal::OPERATIONS,
+    peer_ports: &[6222],
     ..Engine::UNKNOWN
 };

@@ -50,6 +50,8 @@ pub(super) const ENGINE: Engine = Engine {
     fixed_settings: postgres::ENGINE.fixed_settings,
     // Patroni finds its cluster by itself.
     addition: AdditionMethod { risk: None, ..AdditionMethod::BY_TEMPLATE },
+    peer_ports: &[5432, 8008],
+    log_files: postgres::ENGINE.log_files,
     ..Engine::UNKNOWN
 };
 

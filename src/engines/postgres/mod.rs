@@ -63,6 +63,8 @@ pub(super) const ENGINE: Engine = Engine {
         ..Restart::PLAIN
     },
     addition: AdditionMethod { joining: Joining::Steps(addition::addition), ..AdditionMethod::VERIFIED },
+    peer_ports: &[5432],
+    log_files: Some(r#""$PGDATA"/log/* "$PGDATA"/pg_log/* "$PGDATA"/../pg_log/* /var/log/postgresql/*.log"#),
     ..Engine::UNKNOWN
 };
 

@@ -46,6 +46,7 @@ fn all_values_of_healthy_members_are_read() {
         position: Some("0/4025A70".to_owned()),
         sessions: Known::Value(Sessions::default()),
         system_id: Some("7710407113430242395".to_owned()),
+        initialised: "2026-11-20T23:57:31Z".parse().ok(),
         followers: Some(vec!["db-1".to_owned(), "db-2".to_owned()]),
         ..Member::unknown(PodName::from("db-0"), "")
     };

@@ -149,6 +149,12 @@ fn member(
         position: if server.in_recovery { server.replay_lsn } else { server.current_lsn }.map(|lsn| lsn.to_string()),
         sessions: server.count_sessions(),
         system_id: server.system_identifier.clone(),
+        data_directory: server.settings.data_directory.clone(),
+        // initdb puts its time into the upper half.
+        initialised: server
+            .system_identifier
+            .as_ref()
+            .and_then(|id| jiff::Timestamp::from_second(id.parse::<i64>().ok()? >> 32).ok()),
         slot: slot_of(probed, primary),
         followers: Some(server.standbys.iter().map(display_name).collect()),
         ..Member::unknown(probed.pod.name(), "")

@@ -45,5 +45,7 @@ pub(super) const ENGINE: Engine = Engine {
     operations: removal::OPERATIONS,
     fixed_settings: FixedSettings { memory: "vm_memory_high_watermark", cpu: "the Erlang schedulers" },
     addition: AdditionMethod::by_template_or("rabbitmqctl join_cluster"),
+    peer_ports: &[4369, 25672],
+    log_files: Some("/var/log/rabbitmq/rabbit@*.log"),
     ..Engine::UNKNOWN
 };

@@ -91,7 +91,7 @@ fn persistence_failed(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding
     let operation = server.failed_to_write?;
     let why = "the data on disk is outdated; by default, the server refuses writes in this state (MISCONF)";
     Some(
-        pod_finding(Severity::Warning, Code::PersistenceFails, probed, "could not write to disk", why)
+        pod_finding(Severity::Critical, Code::PersistenceFails, probed, "could not write to disk", why)
             .evidence(format!("{operation} failed")),
     )
 }
@@ -117,6 +117,14 @@ fn sentinel_findings(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<F
             ));
         }
         let [master] = masters.as_slice() else { continue };
+        if let Some(Address { host, .. }) =
+            one.replicas.iter().find(|replica| replica.host.starts_with("127.") && is_stale(replica))
+        {
+            let why = "a proxy in the pod hides their addresses, so the sentinels cannot promote them";
+            let predicate = format!("has sentinels that list replicas at {host}");
+            let finding = workload_finding(Severity::Warning, Code::AddressesChanged, workload, &predicate, why);
+            found.push(finding.option("set `replica-announce-ip` in each pod, then run `SENTINEL RESET`", None));
+        }
         if !master.is_host(&one.master.host) {
             let predicate = format!("has a sentinel that reports {} as the master of {}", one.master.host, one.name);
             let why =

@@ -65,5 +65,7 @@ pub(super) const ENGINE: Engine = Engine {
         is_verified: true,
         ..AdditionMethod::BY_TEMPLATE
     },
+    peer_ports: &[6379, 16379, 26379],
+    log_files: Some("/var/log/redis/*.log /data/redis*.log"),
     ..Engine::UNKNOWN
 };

@@ -53,6 +53,7 @@ pub(super) const ENGINE: Engine = Engine {
     resync: Resync::Never("a server with an empty volume joins as a new server without replicas"),
     role_probes: &[ID],
     operations: removal::OPERATIONS,
+    peer_ports: &[29015],
     ..Engine::UNKNOWN
 };
 

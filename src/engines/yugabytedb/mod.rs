@@ -54,6 +54,8 @@ pub(super) const ENGINE: Engine = Engine {
     resync: Resync::Never("a YugabyteDB server with an empty volume has not been tested"),
     role_probes: &[ID],
     operations: removal::OPERATIONS,
+    peer_ports: &[7100, 9100],
+    log_files: Some("/mnt/disk0/yb-data/*/logs/*.WARNING"),
     ..Engine::UNKNOWN
 };
 

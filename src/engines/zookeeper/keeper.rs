@@ -57,6 +57,8 @@ pub(in crate::engines) const KEEPER: Engine = Engine {
     role_probes: &[ID],
     quorum_ports: &[9234, 9444],
     addition: AdditionMethod::by_template_or("reconfig add"),
+    peer_ports: &[9234],
+    log_files: Some("/var/log/clickhouse-keeper/*.err.log"),
     ..Engine::UNKNOWN
 };
 

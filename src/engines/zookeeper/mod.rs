@@ -59,5 +59,6 @@ pub(super) const ENGINE: Engine = Engine {
     operations: removal::OPERATIONS,
     fixed_settings: FixedSettings::JVM,
     addition: AdditionMethod::by_template_or("reconfig -add"),
+    peer_ports: &[2888, 3888],
     ..Engine::UNKNOWN
 };

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{MemberVolume, MemberVolumes, target};
+use crate::analyze::facts::scheduling;
 use crate::analyze::volume_nodes_hint;
-use crate::model::{Claim, CsiDriver, Node, NodeName, Objection, Pod, PodName, Rule, Snapshot, Workload};
+use crate::model::{Claim, CsiDriver, Node, Objection, PodName, Rule, Workload};
 use crate::phrase::few;
 use crate::planner::Situation;
 
@@ -91,46 +92,7 @@ pub(in crate::planner) fn scheduling_conflicts(
     node: &Node,
     leaving: &[&PodName],
 ) -> Vec<String> {
-    let scheduling = &set.template.scheduling;
-    let mut reasons = Vec::new();
-    if !node.is_ready() {
-        reasons.push("NotReady".to_owned());
-    }
-    if node.unschedulable {
-        reasons.push("cordoned".to_owned());
-    }
-    if node.meta.deleting.is_some() {
-        reasons.push("being deleted".to_owned());
-    }
-    // Kubernetes adds these taints to nodes that are NotReady or cordoned: that is reported already.
-    let already_reported =
-        |key: &str| key.starts_with("node.kubernetes.io/") && (node.unschedulable || !node.is_ready());
-    let taints = node.taints.iter().filter(|taint| !scheduling.tolerates(taint) && !already_reported(&taint.key));
-    reasons.extend(taints.map(|taint| format!("taint {} ({})", taint.key, taint.effect)));
-    if !scheduling.selects(node) {
-        reasons.push("does not match the pod's node selector or affinity".to_owned());
-    }
-    reasons.extend(anti_affinity_conflict(situation.snapshot, set, node, leaving));
-    reasons
-}
-
-/// Finds a pod that anti-affinity keeps apart from the member.
-fn anti_affinity_conflict(snapshot: &Snapshot, set: &Workload, node: &Node, leaving: &[&PodName]) -> Option<String> {
-    set.template.scheduling.anti_affinity.iter().find_map(|term| {
-        let value = node.meta.labels.get(&term.topology)?;
-        let in_same_domain = |name: &NodeName| {
-            let same = |one: &Node| one.meta.name == name.0 && one.meta.labels.get(&term.topology) == Some(value);
-            snapshot.nodes.iter().any(same)
-        };
-        let is_other = |pod: &&Pod| {
-            pod.meta.namespace == set.meta.namespace
-                && !leaving.contains(&&pod.name())
-                && !matches!(pod.phase.as_str(), "Succeeded" | "Failed")
-                && term.from.matches(&pod.meta.labels)
-        };
-        let other = snapshot.pods.iter().filter(is_other).find(|pod| pod.node.as_ref().is_some_and(in_same_domain))?;
-        Some(format!("{} runs there, which violates the pod's anti-affinity ({})", other.meta.name, term.topology))
-    })
+    scheduling::conflicts(situation.snapshot, set, node, leaving).iter().map(ToString::to_string).collect()
 }
 
 /// The reasons why the volumes that are not copied cannot be used on a node. The pod may have PVCs besides those of the templates.

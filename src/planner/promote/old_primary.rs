@@ -61,7 +61,7 @@ pub(in crate::planner) fn replace_pod(
             || !situation.topology.has_manual_roles()
             || set.init_writers(&situation.container(pod)?).is_empty());
     // With OrderedReady, the controller creates no pod while another one is not ready.
-    let are_ready = situation.database.head.ready == set.replicas;
+    let are_ready = situation.is_ready();
     let grace_seconds =
         set.template.grace_seconds.and_then(|seconds| u32::try_from(seconds).ok()).filter(|seconds| *seconds > 0)?;
     let is_slow = backoff_seconds >= REPLACE_FROM_SECONDS;

@@ -89,7 +89,16 @@ pub(super) fn check_claim(situation: &Situation<'_>, storage: &StorageChange, cl
             let measured =
                 format!("StorageClass {} does not allow expansion", claim.class.as_deref().unwrap_or("\"\""));
             (!classes.any(|class| Some(&class.meta.name) == claim.class.as_ref() && class.expandable)).then(|| {
-                Rule::Class.permanent(measured).limit("the class must have allowVolumeExpansion").hint(copy(""))
+                let mut usages = situation.snapshot.usage.iter().filter(|usage| usage.claim == claim.name());
+                let hint = if usages.any(|usage| usage.is_node_disk(capacity)) {
+                    format!(
+                        "it is a directory that can use the whole disk of its node already; for more, {}",
+                        copy(" --storage-class CLASS")
+                    )
+                } else {
+                    copy("")
+                };
+                Rule::Class.permanent(measured).limit("the class must have allowVolumeExpansion").hint(hint)
             })
         }
     }

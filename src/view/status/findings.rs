@@ -45,6 +45,11 @@ impl Block<'_> {
         let message = if is_wide { with_code(cause) } else { cause.message.to_string() };
         Paragraph { prefix: &prefix, prefix_style, body: &message, body_style: PLAIN, indent }
             .write(self.out, self.screen);
+        for quote in &cause.quotes {
+            let is_own = cause.subject.is_pod(&quote.pod) && cause.others.is_empty();
+            let pod = if is_own { String::new() } else { format!(" of {}", quote.pod) };
+            self.line("| ", &format!("{}{pod}: {}", quote.source, quote.text), PLAIN);
+        }
         self.line("", &cause.why, DIM);
         let reference = cause.reference();
         let consequences = report.findings.iter().filter(|finding| finding.caused_by.contains(&reference));
@@ -80,7 +85,8 @@ impl Block<'_> {
 fn summarise<'f>(consequences: impl Iterator<Item = &'f MergedFinding>) -> String {
     let consequences: Vec<&MergedFinding> = consequences
         .filter(|finding| {
-            finding.severity != Severity::Note && !matches!(finding.code, Code::ProbeFailed | Code::VolumeNodeNotReady)
+            (finding.severity != Severity::Note || finding.caused_by[0].code == Code::UnfinishedRun)
+                && !matches!(finding.code, Code::ProbeFailed | Code::VolumeNodeNotReady)
         })
         .collect();
     let describe = |kind: &[&MergedFinding]| match kind.len() - 1 {

@@ -48,6 +48,7 @@ pub(super) fn write_details(out: &mut String, report: &Report, sets: &[Report], 
             ("managed", report.head.owner.as_ref().map(owner).unwrap_or_default()),
         ]);
     }
+    lines.extend(report.is_healthy().then(|| ("unchecked", report.head.unchecked.join(", "))));
     lines.extend(report.first_problem().map(|_| ("pods", report.head.verdict.safe_to_stop.clone())));
     for (label, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
         let prefix = format!("{:INDENT$}", format!("  {label}"));
@@ -86,8 +87,8 @@ fn headline(report: &Report) -> (String, Option<String>) {
     let ready = match head.replicas {
         // The verdict is "scaled to 0" then.
         0 => None,
-        replicas if report.is_healthy() => Some(format!("healthy, {}/{replicas} ready", head.ready)),
-        replicas => Some(format!("{}/{replicas} ready", head.ready)),
+        _ if report.is_healthy() => Some(format!("healthy, {} ready", head.readiness())),
+        _ => Some(format!("{} ready", head.readiness())),
     };
     let subject = head.database_subject();
     let verdict = match (report.first_problem(), &head.verdict.alarm) {
@@ -152,7 +153,7 @@ fn commits(head: &Head) -> String {
 fn storage(report: &Report) -> String {
     let head = &report.head;
     let claims: Vec<_> = report.rows.iter().flat_map(|row| &row.claims).collect();
-    if !report.rows.is_empty() && claims.is_empty() && head.classes.is_empty() {
+    if report.rows.iter().any(|row| row.restarts.is_some()) && claims.is_empty() && head.classes.is_empty() {
         return "no PVCs: data is deleted with the pods".to_owned();
     }
     let mut parts = Vec::new();
@@ -219,9 +220,9 @@ fn rollout(report: &Report) -> String {
     let head = &report.head;
     let progress = |updated: &u32| format!("{updated} of {} updated", head.replicas);
     let mut parts = Vec::new();
-    if head.replicas > 0 {
+    if head.replicas > 0 && head.ready.is_some() {
         parts.push(match &head.rollout {
-            Rollout::Complete if head.ready < head.replicas => "up to date".to_owned(),
+            Rollout::Complete if !head.is_ready() => "up to date".to_owned(),
             Rollout::Complete => "complete".to_owned(),
             Rollout::InProgress { updated } => progress(updated),
             Rollout::Stuck { updated, pod } => format!("stuck at {pod}, {}", progress(updated)),

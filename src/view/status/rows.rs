@@ -123,7 +123,9 @@ impl<'a> ColumnBuilder<'a> {
             self.row_column("IP", 1, |row| cells::or_none(row.ip.as_deref())),
             self.row_column("DNS", 1, |row| cells::or_none(row.dns.as_deref())),
             self.row_column("REVISION", 1, |row| cells::or_none(row.revision.as_deref())),
-            self.row_column("RESTARTS", 1, |row| Cell::new(row.restarts.to_string())),
+            self.row_column("RESTARTS", 1, |row| {
+                row.restarts.map_or_else(Cell::none, |count| Cell::new(count.to_string()))
+            }),
             self.safe(),
         ]);
         columns

@@ -52,7 +52,7 @@ pub(crate) fn healthy() -> Report {
 pub(crate) fn broken() -> Report {
     let mut report = healthy();
     let no_primary = || blocker(Rule::NoPrimary, "there is no primary: this may be the newest copy", None);
-    report.head.ready = 2;
+    report.head.ready = Some(2);
     report.head.primaries = Known::Value(Vec::new());
     report.head.sessions = Known::unknown("not reported by db-0");
     report.head.service.resolved_names = Known::Value(2);
@@ -148,7 +148,7 @@ pub(crate) fn generic() -> Report {
     rows[2].zone = None;
     rows[2].dns = None;
     let mut head = head("queue", "unknown which pods are safe to stop: cluster role unknown (no engine to query)");
-    head.ready = 2;
+    head.ready = Some(2);
     head.engine = recognised("generic", "generic", "no engine detected");
     head.version = Known::unknown("no engine to query");
     head.primaries = Known::unknown("no engine to query");
@@ -165,7 +165,7 @@ pub(crate) fn generic() -> Report {
 pub(crate) fn empty() -> Report {
     let mut report = healthy();
     report.head.replicas = 0;
-    report.head.ready = 0;
+    report.head.ready = Some(0);
     report.head.primaries = Known::Value(Vec::new());
     report.head.sessions = Known::unknown("no pod is running");
     report.head.version = Known::unknown("no pod is running");
@@ -211,7 +211,7 @@ pub(crate) fn twelve() -> Report {
     let mut report = healthy();
     report.rows.extend((3..12).map(|ordinal| Row { lag: Some(lag(0, 0)), ..row("db", ordinal) }));
     report.head.replicas = 12;
-    report.head.ready = 12;
+    report.head.ready = Some(12);
     report.head.service.resolved_names = Known::Value(12);
     report.head.verdict.safe_to_stop = "safe to stop: db-1..db-11, one at a time".into();
     report
@@ -238,7 +238,7 @@ pub(crate) fn hostile() -> Report {
     let mut report = healthy();
     report.rows[2].state =
         PodState::NotReady("Readiness probe failed:\n\u{1b}[2J\u{1b}]0;owned\u{7} 😀\r\n".to_owned());
-    report.head.ready = 2;
+    report.head.ready = Some(2);
     let text = "db-1 は応答しませんデータベースシステムは起動処理中ですしばらくしてからもう一度試してください致命的エラー \
                       🐘🔥 and \u{202e}desrever\u{202c}, then\u{200b}nothing";
     let finding = Finding::sentence(Severity::Warning, Code::ProbeFailed, Subject::Pod("db-1".into()), text)
@@ -266,7 +266,7 @@ pub(crate) fn row(set: &str, ordinal: u32) -> Row {
         node: Some(NodeName(format!("node-{}", ordinal % 3 + 1))),
         zone: Some(["a", "b", "c"][ordinal as usize % 3].to_owned()),
         revision: Some(format!("{set}-6d5f8b7c9")),
-        restarts: 0,
+        restarts: Some(0),
         ip: Some(format!("10.42.{}.{}", ordinal % 3, ordinal + 10)),
         dns: Some(format!("{pod}.{set}.shop.svc")),
         position: None,
@@ -319,7 +319,8 @@ pub(crate) fn head(name: &str, verdict: &str) -> Head {
         name: name.into(),
         uid: "6f0c1d9e".into(),
         replicas: 3,
-        ready: 3,
+        ready: Some(3),
+        unchecked: Vec::new(),
         database: None,
         first_ordinal: 0,
         pod_management: "OrderedReady".to_owned(),

@@ -15,6 +15,8 @@ pvc-differs:
 template-smaller:
   objects:
     PersistentVolumeClaim/data-db-2: {spec: {resources: {requests: {storage: 200Gi}}}, status: {capacity: {storage: 200Gi}}}
+data-replaced:
+  objects: {PersistentVolumeClaim/data-db-0: {metadata: {creationTimestamp: "2026-09-01T00:00:00Z"}}}
 volume-missing:
   objects: {PersistentVolume/pv-0: null}
 volume-released:

@@ -13,7 +13,7 @@ use crate::analyze::facts::leadership::{
 };
 use crate::analyze::{Criteria, names};
 use crate::model::{
-    Code, DATABASE_ANNOTATION, Finding, Form, Member, Request, Role, Severity, Topology, Variant, Wording,
+    Code, DATABASE_ANNOTATION, Finding, Form, Member, Request, Resource, Role, Severity, Topology, Variant, Wording,
 };
 use crate::phrase;
 
@@ -249,7 +249,7 @@ impl ReplicationCheck<'_, '_> {
         if let Some(note) = first_sync(self.database.first(), self.database.ordinal_of(&member.pod), member) {
             return findings.push(note);
         }
-        findings.extend(self.check_own_address(member));
+        findings.extend(self.check_own_address(member).or_else(|| self.check_source_name(member)));
         if is_disconnected(member) && may_have_primary && !has_diverged {
             // An error of the server, with its own colon, is too long for the headline.
             let error = member.replication.as_ref().filter(|state| state.contains(": "));
@@ -300,6 +300,25 @@ impl ReplicationCheck<'_, '_> {
                 .why("it may have got the IP address of an earlier primary")
                 .option("configure replicas and sentinels with DNS names", None),
         )
+    }
+
+    /// A replica that tries a name which leads to no pod, although the primary runs here.
+    fn check_source_name(&self, member: &Member) -> Option<Finding> {
+        let (set, primary) = (self.database.first(), self.topology.primaries().exactly_one().ok()?);
+        let source = member
+            .source
+            .as_ref()
+            .filter(|host| is_disconnected(member) && host.parse::<std::net::IpAddr>().is_err())?;
+        let exists = self.database.ordinals().any(|one| one.is_host(source))
+            || set.index.services_in(set.namespace()).iter().any(|service| service.is_host(source));
+        (!exists && set.index.has_read(Resource::Services)).then(|| {
+            let predicate =
+                format!("replicates from {source}, which is no pod of the database and no Service of its namespace");
+            Finding::new(Severity::Warning, Code::AddressesChanged, &member.pod, predicate).option(
+                format!("if {} has all data, make that its source wherever this name is configured", primary.pod),
+                None,
+            )
+        })
     }
 
     /// Replicas that all try an IP address which no pod has, although every pod runs.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext};
-use crate::analyze::facts::state::STARTUP_GRACE_SECONDS;
+use crate::analyze::facts::state::{PATIENCE_SECONDS, STARTUP_GRACE_SECONDS};
 use crate::analyze::names;
 use crate::model::{
     Answer, Code, Finding, Known, Member, Node, Obstacle, Recognised, Resource, Role, Severity, Subject, Topology,
@@ -17,9 +17,6 @@ const EXPLAIN_IDLE_MEMBERS: [Code; 4] =
 /// The states in which a member copies the data: of Redis, Group Replication and MongoDB.
 const SYNCING: [&str; 3] = ["syncing", "recovering", "STARTUP2"];
 
-/// In an older pod, a sync may be failing again and again.
-const FIRST_SYNC_SECONDS: i64 = 30 * 60;
-
 /// The note for a new pod that copies the data.
 pub(crate) fn first_sync(
     context: &SetContext<'_>,
@@ -27,8 +24,13 @@ pub(crate) fn first_sync(
     member: &Member,
 ) -> Option<Finding> {
     let state = state_of(member).filter(|state| SYNCING.contains(state))?;
-    context.index.seconds_since(ordinal?.pod?.meta.created).filter(|age| *age < FIRST_SYNC_SECONDS)?;
-    Some(Finding::new(Severity::Note, Code::MembersChanging, &member.pod, "is catching up").evidence(state))
+    let age = context.index.seconds_since(ordinal?.pod?.meta.created).filter(|age| *age < PATIENCE_SECONDS)?;
+    let why = format!(
+        "for at most {} so far; after {} this becomes a warning",
+        phrase::duration(age),
+        phrase::duration(PATIENCE_SECONDS)
+    );
+    Some(Finding::new(Severity::Note, Code::MembersChanging, &member.pod, "is catching up").evidence(state).why(why))
 }
 
 fn state_of(member: &Member) -> Option<&str> {
@@ -91,7 +93,7 @@ pub(crate) fn find_unresponsive(
             (Known::Value(_), None) => continue,
         };
         let finding = Finding::new(severity, Code::ProbeFailed, &entry.name, what).evidence(phrase::clause(reason));
-        findings.push(finding.why("unknown counts as unsafe"));
+        findings.push(finding);
     }
 }
 

@@ -10,7 +10,9 @@ use crate::analyze::facts::route::{
     POD_NAME_LABEL, Routes, is_for_writes, is_named_for_reads, is_primary_label, is_rather_for_writes, is_role_key,
 };
 use crate::engines;
-use crate::model::{Change, Code, Command, Finding, PodName, Role, Service, Severity, Subject, Topology, Verb};
+use crate::model::{
+    Change, Code, Command, Finding, PodName, Resource, Role, Service, Severity, Subject, Topology, Verb,
+};
 
 pub(crate) fn find(
     database: &DatabaseContext<'_>,
@@ -35,7 +37,9 @@ pub(crate) fn find(
     // A promotion moves the Service first.
     if let Some(primary) = primary.filter(|_| !context.has_run()) {
         findings.extend(
-            find_former_primary(database, context, topology, primary).or_else(|| find_unrouted(context, primary)),
+            find_former_primary(database, context, topology, primary)
+                .or_else(|| find_unrouted(context, primary))
+                .or_else(|| find_unlisted(context, primary)),
         );
     } else if let Some(primary) = primary.filter(|_| !context.has_active_run()) {
         findings.extend(find_unrouted(context, primary));
@@ -175,6 +179,33 @@ fn find_unrouted(context: &SetContext<'_>, primary: &str) -> Option<Finding> {
     } else {
         finding
     })
+}
+
+/// Finds a Service without selector that has the labels of the primary, including its role, but not its address.
+fn find_unlisted(context: &SetContext<'_>, primary: &str) -> Option<Finding> {
+    let index = context.index;
+    let pod =
+        context.ordinal_of(&primary.into())?.pod.filter(|pod| pod.is_ready() && index.has_read(Resource::Endpoints))?;
+    let is_route = |service: &&Service| {
+        let labels = &service.meta.labels;
+        service.selector.is_empty()
+            && service.kind != "ExternalName"
+            && labels.len() > 1
+            && labels.iter().any(|(key, value)| is_primary_label(key, value))
+            && labels.iter().all(|(key, value)| pod.meta.labels.get(key) == Some(value))
+    };
+    let has_address = |service: &Service| {
+        let mut endpoints = index.snapshot().endpoints.iter();
+        endpoints.any(|one| one.ready && one.service == service.meta.name && one.namespace == service.meta.namespace)
+    };
+    let service = index.services_in(context.namespace()).iter().filter(is_route).find(|one| !has_address(one))?;
+    let subject = Subject::Service(service.meta.name.clone());
+    Some(
+        Finding::new(Severity::Critical, Code::WritesUnrouted, subject, "leads to no pod")
+            .evidence(format!("it has no selector, and nothing has listed the address of the primary, {primary}"))
+            .why("its clients cannot connect")
+            .option("let the failover manager write its endpoints, or give it its own labels as its selector", None),
+    )
 }
 
 /// The command that points a Service to a pod: it corrects each label of the selector that the pod does not have.

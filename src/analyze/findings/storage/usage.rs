@@ -12,8 +12,6 @@ const CRITICAL_PERCENT: u64 = 95;
 
 /// A volume that is full sooner is reported at any percentage.
 const FULL_SOON_SECONDS: u64 = 3600;
-/// If the file system is larger than this many tenths of its PVC, the PVC is a directory on the node's disk.
-const NODE_DISK_TENTHS: u64 = 15;
 
 pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
     for ordinal in &context.ordinals {
@@ -22,11 +20,6 @@ pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
             findings.extend(check_usage(ordinal, pvc, usage));
         }
     }
-}
-
-fn is_node_disk(pvc: &ClaimContext<'_>, usage: &VolumeUsage) -> bool {
-    let size = pvc.claim.and_then(|claim| claim.capacity_bytes);
-    size.is_some_and(|size| u128::from(usage.capacity_bytes) * 10 > u128::from(size) * u128::from(NODE_DISK_TENTHS))
 }
 
 fn check_usage(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, usage: &VolumeUsage) -> Option<Finding> {
@@ -47,7 +40,7 @@ fn check_usage(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, usage: &Vol
         format!("nearly out of inodes ({inodes}% used; {bytes}% of its bytes used)")
     };
     let node = ordinal.pod.and_then(|pod| pod.node.as_ref());
-    Some(match (is_node_disk(pvc, usage), node) {
+    Some(match (pvc.is_node_disk(), node) {
         (true, Some(node)) => Finding::new(
             severity,
             Code::VolumeFull,

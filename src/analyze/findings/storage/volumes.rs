@@ -2,7 +2,7 @@
 
 use itertools::Itertools;
 
-use crate::analyze::facts::context::{ClaimContext, SetContext};
+use crate::analyze::facts::context::{ClaimContext, DatabaseContext, SetContext};
 use crate::analyze::facts::reach::{self, NodeAccess, Reach};
 use crate::analyze::findings::workload::nodes;
 use crate::analyze::names;
@@ -36,7 +36,6 @@ pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
         }
     }
     report_retained(context, findings);
-    report_single_zone(context, findings);
 }
 
 /// Reports the volumes that migrations have retained, also for members that were removed since.
@@ -229,8 +228,8 @@ fn check_host_label(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &V
 }
 
 /// Reports that all volumes are in one zone although others have nodes.
-fn report_single_zone(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
-    let Some((zone, ordinals)) = only_zone(context) else { return };
+pub(crate) fn find_single_zone(database: &DatabaseContext<'_>, findings: &mut Vec<Finding>) {
+    let (context, Some((zone, ordinals))) = (database.first(), only_zone(database)) else { return };
     let others = context.index.usable_zones().iter().filter(|other| **other != zone);
     let others: Vec<String> = others.map(|zone| (*zone).to_owned()).collect();
     if ordinals < 2 || others.is_empty() {
@@ -238,7 +237,7 @@ fn report_single_zone(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
     }
     let predicate = format!("has all volumes in zone {zone}, although {}", describe_other_zones(&others));
     findings.push(
-        Finding::new(Severity::Warning, Code::VolumesInOneZone, context.workload, predicate)
+        Finding::new(Severity::Warning, Code::VolumesInOneZone, context.workload.database_subject(), predicate)
             .why("if that zone fails, every copy of the data is unavailable"),
     );
 }
@@ -252,10 +251,10 @@ fn describe_other_zones(zones: &[String]) -> String {
 }
 
 /// The zone that all volumes of the ordinals in range are pinned to, if it is one, and the number of these ordinals.
-pub(crate) fn only_zone<'a>(context: &SetContext<'a>) -> Option<(&'a str, usize)> {
-    let ordinals = || context.desired_ordinals().filter(|ordinal| !ordinal.claims.is_empty());
+pub(crate) fn only_zone<'a>(database: &DatabaseContext<'a>) -> Option<(&'a str, usize)> {
+    let ordinals = || database.ordinals().filter(|ordinal| ordinal.wanted && !ordinal.claims.is_empty());
     let zone_of = |pvc: &ClaimContext<'a>| match pvc.reach {
-        Reach::Node(name) => context.index.node(name)?.zone(),
+        Reach::Node(name) => database.first().index.node(name)?.zone(),
         Reach::Zone(zone) => Some(zone),
         Reach::SomeNodes | Reach::Anywhere | Reach::Unknown => None,
     };

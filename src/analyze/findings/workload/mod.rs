@@ -6,4 +6,5 @@ pub(crate) mod pdbs;
 pub(crate) mod placement;
 pub(crate) mod pods;
 pub(crate) mod rollout;
+mod scheduling;
 pub(crate) mod services;

@@ -21,6 +21,11 @@ pub(crate) fn find(database: &DatabaseContext<'_>, context: &SetContext<'_>, fin
     }
     let mut by_node: BTreeMap<&str, Vec<&OrdinalContext<'_>>> = BTreeMap::new();
     let mut by_zone: BTreeMap<&str, Vec<&OrdinalContext<'_>>> = BTreeMap::new();
+    // The other StatefulSets occupy nodes, too. They may be of another kind, which is meant to share one.
+    for ordinal in database.ordinals() {
+        by_node.extend(ordinal.node.map(|node| (node.meta.name.as_str(), Vec::new())));
+        by_zone.extend(ordinal.node.and_then(|node| Some((node.zone()?, Vec::new()))));
+    }
     for ordinal in context.desired_ordinals() {
         let Some(node) = ordinal.pod.and_then(|pod| pod.node.as_ref()) else { continue };
         by_node.entry(node.as_str()).or_default().push(ordinal);
@@ -28,10 +33,10 @@ pub(crate) fn find(database: &DatabaseContext<'_>, context: &SetContext<'_>, fin
             by_zone.entry(zone).or_default().push(ordinal);
         }
     }
-    report_shared_nodes(context, &by_node, findings);
+    report_shared_nodes(database, &by_node, findings);
     // Volumes that are all pinned to one zone are already reported as `volumes-in-one-zone`.
-    if volumes::only_zone(context).is_none() {
-        report_shared_zones(context, &by_zone, findings);
+    if volumes::only_zone(database).is_none() {
+        report_shared_zones(database, &by_zone, findings);
     }
 }
 
@@ -49,14 +54,14 @@ fn report_all_on_one_node(database: &DatabaseContext<'_>, findings: &mut Vec<Fin
 }
 
 fn report_shared_nodes(
-    context: &SetContext<'_>,
+    database: &DatabaseContext<'_>,
     by_node: &BTreeMap<&str, Vec<&OrdinalContext<'_>>>,
     findings: &mut Vec<Finding>,
 ) {
     if by_node.values().all(|members| members.len() < 2) {
         return;
     }
-    let usable = context.index.usable_nodes().iter().map(|node| node.meta.name.as_str());
+    let usable = database.first().index.usable_nodes().iter().map(|node| node.meta.name.as_str());
     let free: Vec<String> =
         usable.filter(|name| !by_node.contains_key(name)).map(str::to_owned).take(MAX_LISTED_NAMES + 1).collect();
     if free.is_empty() {
@@ -66,16 +71,16 @@ fn report_shared_nodes(
         let bound = members.iter().any(|ordinal| ordinal.pinned_to().is_some());
         let bound = if bound { "; their volumes are pinned to that node" } else { "" };
         let predicate = format!("shares {node}, although {} no member{bound}", describe_free(&free));
-        report_colocated(context, Code::NodeShared, members, &predicate, "node", findings);
+        report_colocated(database, Code::NodeShared, members, &predicate, "node", findings);
     }
 }
 
 fn report_shared_zones(
-    context: &SetContext<'_>,
+    database: &DatabaseContext<'_>,
     by_zone: &BTreeMap<&str, Vec<&OrdinalContext<'_>>>,
     findings: &mut Vec<Finding>,
 ) {
-    let free = context.index.usable_zones().iter().filter(|zone| !by_zone.contains_key(*zone));
+    let free = database.first().index.usable_zones().iter().filter(|zone| !by_zone.contains_key(*zone));
     let free: Vec<String> = free.map(|zone| format!("zone {zone}")).take(MAX_LISTED_NAMES + 1).collect();
     if free.is_empty() {
         return;
@@ -85,7 +90,7 @@ fn report_shared_zones(
         let nodes: BTreeSet<_> = members.iter().filter_map(|ordinal| ordinal.pod?.node.as_ref()).collect();
         if nodes.len() > 1 {
             let predicate = format!("shares zone {zone}, although {} no member", describe_free(&free));
-            report_colocated(context, Code::ZoneShared, members, &predicate, "zone", findings);
+            report_colocated(database, Code::ZoneShared, members, &predicate, "zone", findings);
         }
     }
 }
@@ -100,14 +105,14 @@ fn describe_free(free: &[String]) -> String {
 }
 
 fn report_colocated(
-    context: &SetContext<'_>,
+    database: &DatabaseContext<'_>,
     code: Code,
     members: &[&OrdinalContext<'_>],
     predicate: &str,
     domain: &str,
     findings: &mut Vec<Finding>,
 ) {
-    let why = format!("if that {domain} fails, {} of {} members are down", members.len(), context.workload.replicas);
+    let why = format!("if that {domain} fails, {} of {} members are down", members.len(), database.replicas());
     for ordinal in members {
         findings.push(Finding::new(Severity::Warning, code, &ordinal.name, predicate).why(why.clone()));
     }

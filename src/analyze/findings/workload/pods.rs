@@ -1,11 +1,11 @@
 //! Findings about existing pods.
 
-use super::nodes;
+use super::{nodes, scheduling};
 use crate::analyze::facts::PodState;
 use crate::analyze::facts::context::{OrdinalContext, SetContext};
 use crate::analyze::facts::state::{self, STARTUP_GRACE_SECONDS};
-use crate::analyze::findings::advice::Relevance;
 use crate::analyze::findings::evidence;
+use crate::analyze::findings::log::Log;
 use crate::model::{Code, ContainerState, Finding, Phase, Pod, Resource, Severity, Variant, Verb};
 use crate::phrase;
 
@@ -13,8 +13,8 @@ use crate::phrase;
 /// unmounts its volumes.
 const STUCK_SECONDS: i64 = 30;
 
-/// The exit codes of a container that the kubelet has stopped: a clean shutdown, SIGKILL, SIGTERM.
-const STOPPED_EXIT_CODES: [i32; 3] = [0, 137, 143];
+/// A shutdown that takes longer is reported. Some grace periods last for days.
+const SLOW_STOP_SECONDS: i64 = 600;
 
 /// The reason for users who may not read nodes.
 const NODE_REPORTED_DOWN: &str = "event NodeNotReady";
@@ -23,7 +23,9 @@ pub(crate) fn find(context: &SetContext<'_>, engine: &str, findings: &mut Vec<Fi
     for ordinal in &context.ordinals {
         let Some(pod) = ordinal.pod else { continue };
         findings.extend(match &ordinal.state {
-            PodState::Terminating => check_stuck_terminating(context, ordinal, pod),
+            PodState::Terminating => {
+                check_stuck_terminating(context, ordinal, pod).or_else(|| check_slow_stop(context, pod))
+            }
             PodState::Ready => check_restart_loop(context, engine, ordinal, pod),
             PodState::Pending(why) => {
                 check_restart_loop(context, engine, ordinal, pod).or_else(|| check_pending(context, ordinal, pod, why))
@@ -41,7 +43,8 @@ pub(crate) fn find(context: &SetContext<'_>, engine: &str, findings: &mut Vec<Fi
 }
 
 fn is_young(context: &SetContext<'_>, pod: &Pod) -> bool {
-    context.index.seconds_since(pod.meta.created).is_some_and(|age| age < STARTUP_GRACE_SECONDS)
+    context.index.has_read(Resource::Time)
+        && context.index.seconds_since(pod.meta.created).is_some_and(|age| age < STARTUP_GRACE_SECONDS)
 }
 
 fn check_pending<'a>(
@@ -53,6 +56,9 @@ fn check_pending<'a>(
     let unschedulable = pod.condition("PodScheduled").is_some_and(|condition| condition.reason == "Unschedulable");
     if is_young(context, pod) && !unschedulable && state::broken_reason(pod, context.index.now()).is_none() {
         return None;
+    }
+    if let Some(finding) = scheduling::explain(context, ordinal, why) {
+        return Some(finding);
     }
     // The PVC has a finding of its own with the reason.
     let unbound = ordinal.claims.iter().find(|pvc| {
@@ -84,7 +90,7 @@ fn check_pending<'a>(
 }
 
 fn pending_since(context: &SetContext<'_>, pod: &Pod) -> String {
-    let age = context.index.seconds_since(pod.meta.created);
+    let age = context.index.seconds_since(pod.meta.created).filter(|_| context.index.has_read(Resource::Time));
     age.map_or_else(|| "is pending".to_owned(), |seconds| format!("has been pending for {}", phrase::duration(seconds)))
 }
 
@@ -98,7 +104,7 @@ fn check_not_ready<'a>(
         return None;
     }
     let since = pod.condition("Ready").and_then(|ready| context.index.seconds_since(ready.since));
-    let is_not_ready = since.map_or_else(
+    let is_not_ready = since.filter(|_| context.index.has_read(Resource::Time)).map_or_else(
         || "is not ready".to_owned(),
         |seconds| format!("has not been ready for {}", phrase::duration(seconds)),
     );
@@ -145,7 +151,9 @@ fn check_restart_loop<'a>(
     let evidence = format!("container {} restarted {times}{ending}{ago}{error}", container.name);
     let previous = if matches!(container.now, Phase::Ended(_)) { "" } else { " --previous" };
     let logs = context.read(Verb::Logs, &format!("{{}} -c {{}}{previous}"), &[&ordinal.name, &container.name]);
-    Some(Finding::new(Severity::Warning, Code::PodRestarting, &ordinal.name, predicate).evidence(evidence).next(logs))
+    let variant = evidence::killing_probe(context.index, pod, container).map(|_| Variant::KilledByProbe);
+    let finding = Finding::new(Severity::Warning, Code::PodRestarting, &ordinal.name, predicate);
+    Some(finding.variant(variant).evidence(evidence).next(logs))
 }
 
 /// The event or the log line that explains the last termination. The log of a container that was killed does not.
@@ -155,16 +163,12 @@ fn crash_reason<'a>(
     pod: &'a Pod,
     container: &ContainerState,
 ) -> Option<String> {
-    let end = state::last_end(container).filter(|end| end.reason != "OOMKilled")?;
-    let log = context.index.log(pod, &container.name).filter(|log| !log.is_empty()).unwrap_or(&end.message);
-    let is_stopped = STOPPED_EXIT_CODES.contains(&end.exit_code);
-    let from_log = |line| format!("log: {line}");
-    match evidence::probe_failure(context.index, pod, &["Liveness", "Startup"]).filter(|_| is_stopped) {
-        Some(probe) => evidence::known_error(engine, log, Relevance::Critical).map(from_log).or(Some(probe)),
-        None => {
-            evidence::known_error(engine, log, Relevance::LastLines).or_else(|| evidence::last_error(log)).map(from_log)
-        }
+    if !evidence::has_exited(context.index, pod, container) {
+        return evidence::killing_probe(context.index, pod, container);
     }
+    let log = context.index.log(pod, &container.name).filter(|log| !log.is_empty());
+    let reason = Log::parse(log.unwrap_or(&state::last_end(container)?.message)).reason_of_exit(engine)?;
+    Some(format!("log: {}", reason.excerpt()))
 }
 
 fn check_stuck_terminating<'a>(
@@ -208,6 +212,23 @@ fn check_stuck_terminating<'a>(
             })
             .next(describe),
     })
+}
+
+fn check_slow_stop(context: &SetContext<'_>, pod: &Pod) -> Option<Finding> {
+    let left = -context.index.seconds_since(pod.meta.deleting)?;
+    let waited = Some(pod.deletion_grace_seconds?.saturating_sub(left)).filter(|waited| *waited > SLOW_STOP_SECONDS)?;
+    let predicate = format!("has been terminating for {}", phrase::duration(waited));
+    Some(
+        Finding::new(Severity::Warning, Code::PodStuckTerminating, pod, predicate)
+            .evidence(format!(
+                "its preStop hook or its shutdown does not end; it is killed in {}",
+                phrase::duration(left)
+            ))
+            .option(
+                "do not force it: a hook waits until the member is safe to stop, so mend what the column SAFE names",
+                context.read(Verb::Status, "{} -o wide", &[&context.workload.database_name()]),
+            ),
+    )
 }
 
 fn finalizer_note(pod: &Pod) -> String {

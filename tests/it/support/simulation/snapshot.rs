@@ -188,7 +188,13 @@ impl World {
             let effect = if key == OUT_OF_SERVICE_TAINT { "NoExecute" } else { "NoSchedule" };
             Taint { key: key.clone(), value: "uid-0".into(), effect: effect.into() }
         });
-        Node { meta, unschedulable: node.is_cordoned, taints: taints.collect(), conditions: ready(!node.is_down) }
+        Node {
+            meta,
+            unschedulable: node.is_cordoned,
+            taints: taints.collect(),
+            conditions: ready(!node.is_down),
+            ..Node::default()
+        }
     }
 
     fn read_services(&self, snapshot: &mut Snapshot) {

@@ -1,0 +1,373 @@
+//! Chooses the line of a log that explains a problem, by the severity that its format gives it.
+
+use itertools::Itertools;
+use serde_json::Value;
+
+use super::advice;
+use crate::phrase;
+
+/// Longer lines are cut to this many characters.
+const MAX_LINE_CHARS: usize = 300;
+
+/// So many messages count as the end of a log.
+const LAST_MESSAGES: usize = 5;
+
+/// Errors with at most so many other messages between them are one event.
+const MAX_GAP: usize = 4;
+
+/// The severity is within so many bytes, after the time and the thread.
+const HEADER_BYTES: usize = 160;
+
+/// Words of a failure, for formats without a severity and for servers that log failures as information.
+const FAILURES: &[&str] = &[
+    "error",
+    "exception",
+    "failed",
+    "failure",
+    "cannot",
+    "can't",
+    "could not",
+    "couldn't",
+    "unable",
+    "refused",
+    "denied",
+    "not permitted",
+    "not found",
+    "no such",
+    "invalid",
+    "timed out",
+    "fatal",
+    "panic",
+    "illegal",
+    "killed",
+];
+
+/// Messages that follow any error.
+const ENDINGS: &[&str] = &[
+    "aborting",
+    "exiting",
+    "shutting down",
+    "traceback",
+    "exit code",
+    "exited",
+    "fatal assertion",
+    "boot failed",
+    "backtrace",
+];
+
+/// The first message of a shutdown.
+const STOP_SIGNALS: &[&str] =
+    &["received signal", "got signal 15", "sigterm", "shutdown request", "received shutdown", "normal shutdown"];
+
+/// The errors before these messages are over.
+const RECOVERED: &[&str] = &[
+    "ready to accept",
+    "ready for connections",
+    "waiting for connections",
+    "startup complete",
+    "finished with success",
+    "binding to port",
+];
+
+/// Errors that probes and clients get, or cause.
+const OF_CLIENTS: &[&str] = &[
+    "the database system is",
+    "due to administrator command",
+    "aborted connection",
+    "closing amqp connection",
+    "from client",
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Level {
+    Info,
+    /// A warning, or information about a failure.
+    Warning,
+    Error,
+    Fatal,
+}
+
+impl Level {
+    fn of_word(word: &str) -> Option<Self> {
+        Some(match word.to_ascii_lowercase().as_str() {
+            "fatal" | "panic" | "critical" | "crit" | "emerg" | "ftl" | "f" => Self::Fatal,
+            "error" | "err" | "erro" | "severe" | "e" => Self::Error,
+            "warn" | "warning" | "wrn" | "w" => Self::Warning,
+            "info" | "information" | "inf" | "note" | "notice" | "system" | "log" | "debug" | "trace" | "i" => {
+                Self::Info
+            }
+            _ => return None,
+        })
+    }
+
+    /// `ERROR`, `[Warning]`, `<error>`, `level=error`, `panic:`, the letters of glog and the signs of Redis.
+    fn of_line(line: &str) -> Option<Self> {
+        let words: Vec<&str> = line.split_whitespace().take(7).collect();
+        match words[..] {
+            [_, _, _, _, _, "*" | "-", ..] if words[0].contains(':') => return Some(Self::Info),
+            [first, ..] if first.len() > 4 && first.bytes().skip(1).all(|byte| byte.is_ascii_digit()) => {
+                return Self::of_word(first.get(..1)?);
+            }
+            ["panic:", ..] => return Some(Self::Fatal),
+            _ => {}
+        }
+        let mut before = ' ';
+        let header = line.get(..HEADER_BYTES).unwrap_or(line);
+        header.split_inclusive(|letter: char| !letter.is_alphanumeric() && letter != '_').find_map(|piece| {
+            let word = piece.trim_end_matches(|letter: char| !letter.is_alphanumeric());
+            let is_marked = "[<=".contains(before) || word.bytes().all(|byte| byte.is_ascii_uppercase());
+            before = piece.chars().next_back()?;
+            Self::of_word(word).filter(|_| is_marked)
+        })
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Message {
+    pub(super) level: Level,
+    text: String,
+    lower: String,
+    /// Whether its line has no severity.
+    is_detail: bool,
+    /// The offset of the part that must not be cut off.
+    focus: usize,
+}
+
+impl Message {
+    fn parse(line: &str) -> Self {
+        let (level, text) = of_json(line).unwrap_or_else(|| (Level::of_line(line), line.trim().to_owned()));
+        let lower = text.to_ascii_lowercase();
+        let has = |words: &[&str]| words.iter().any(|word| lower.contains(word));
+        let is_detail = level.is_none();
+        let level = match level {
+            _ if has(OF_CLIENTS) && !lower.contains("primary") => Level::Info,
+            None if has(FAILURES) && !lower.starts_with("warning") => Level::Error,
+            Some(Level::Info) if has(FAILURES) => Level::Warning,
+            level => level.unwrap_or(Level::Info),
+        };
+        Self { level, text, lower, is_detail, focus: 0 }
+    }
+
+    /// Whether it is an exception with a message. Java and Python print the original one last.
+    fn is_exception(&self) -> bool {
+        let text = self.text.strip_prefix("Caused by: ").unwrap_or(&self.text);
+        let class = text.split_once(": ").map_or("", |(class, _)| class);
+        !class.contains(' ') && class != "Error" && (class.ends_with("Exception") || class.ends_with("Error"))
+    }
+
+    /// Whether it says more than that something has failed.
+    fn is_specific(&self) -> bool {
+        let words = self.lower.split_whitespace().filter(|word| word.starts_with(char::is_alphabetic)).count();
+        words > if ENDINGS.iter().any(|word| self.lower.contains(word)) { 12 } else { 4 }
+    }
+
+    /// Equal for the repetitions of a message.
+    fn shape(&self) -> String {
+        self.lower.split_whitespace().filter(|word| !word.contains(|letter: char| letter.is_ascii_digit())).collect()
+    }
+
+    /// The line as it is shown: short, and without passwords.
+    pub(super) fn excerpt(&self) -> String {
+        excerpt(&self.text, self.focus)
+    }
+}
+
+/// The severity of a JSON record, and its message followed by its errors.
+fn of_json(line: &str) -> Option<(Option<Level>, String)> {
+    let record: Value = serde_json::from_str(line).ok()?;
+    let field = |names: &[&str]| names.iter().find_map(|name| record[name].as_str());
+    let mut text = field(&["msg", "message", "@message"])?.trim().to_owned();
+    for detail in ["error", "err", "error.message", "attr"].iter().filter_map(|name| record.get(name)) {
+        text.extend([": ", &detail.as_str().map_or_else(|| detail.to_string().replace('"', ""), str::to_owned)]);
+    }
+    Some((field(&["s", "level", "log.level", "@level", "severity", "error_severity"]).and_then(Level::of_word), text))
+}
+
+/// The messages of a log, the oldest first, without the frames of stack traces and the statements of clients.
+pub(super) struct Log(Vec<Message>);
+
+impl Log {
+    pub(super) fn parse(text: &str) -> Self {
+        let (mut lines, mut is_source) = (Vec::<String>::new(), false);
+        for line in text.lines().map(without_colours).filter(|line| line.contains(char::is_alphabetic)) {
+            // Python prints the source below each frame.
+            let is_frame = is_source && line.starts_with(' ')
+                || line.starts_with('\t')
+                || ["at ", "\"at ", "... ", "File \""].iter().any(|one| line.trim_start().starts_with(one));
+            is_source = line.trim_start().starts_with("File \"");
+            match lines.last_mut() {
+                _ if is_frame => {}
+                Some(_) if line.contains("STATEMENT:") && !line.contains("_REPLICATION") => {
+                    lines.pop_if(|error| error.contains("ERROR:"));
+                }
+                Some(last) if line.contains("DETAIL:") => last.extend(line.find(" DETAIL:").map(|at| &line[at..])),
+                Some(last) if last.trim_end().ends_with(':') && Level::of_line(&line).is_none() => {
+                    last.extend([" ", line.trim()])
+                }
+                _ => lines.push(line),
+            }
+        }
+        Self(lines.iter().map(|line| Message::parse(line)).collect())
+    }
+
+    /// The message that explains why the process has ended.
+    pub(super) fn reason_of_exit(&self, engine: &str) -> Option<Message> {
+        let warning = || self.end().iter().rfind(|one| one.level == Level::Warning);
+        self.known(engine).or_else(|| self.last_error().or_else(warning).or(self.0.last()).cloned())
+    }
+
+    /// The message that explains the state of a process which has kept running, or else its last one. An error that is neither recent nor
+    /// repeated is over, and those of a shutdown that the kubelet has requested mean nothing.
+    pub(super) fn lasting_trouble(mut self, engine: &str, was_stopped: bool) -> Option<Message> {
+        let is_stop = |one: &Message| STOP_SIGNALS.iter().any(|signal| one.lower.contains(signal));
+        if let Some(stop) = self.0.iter().rposition(is_stop).filter(|_| was_stopped) {
+            self.0.truncate(stop);
+        }
+        let (counts, last) = (
+            self.0.iter().counts_by(Message::shape),
+            self.0.iter().rfind(|one| !OF_CLIENTS.iter().any(|text| one.lower.contains(text))).cloned(),
+        );
+        let recovery = self.0.iter().rposition(|one| RECOVERED.iter().any(|text| one.lower.contains(text)));
+        self.0.drain(..recovery.unwrap_or(0));
+        let recent = self.0.len().saturating_sub(3 * LAST_MESSAGES);
+        let lasts =
+            |(at, one): &(usize, Message)| one.level > Level::Info && (*at >= recent || counts[&one.shape()] > 1);
+        let lasting = Self(self.0.into_iter().enumerate().filter(lasts).map(|(_, one)| one).collect());
+        lasting.reason_of_exit(engine).or(last)
+    }
+
+    /// The first of the last errors, unless their cause is known. A wrapper often reports only that its server has failed.
+    pub(super) fn onset(&self, engine: &str) -> Option<Message> {
+        self.known(engine).or_else(|| self.last_errors().into_iter().find(|one| one.is_specific()).cloned())
+    }
+
+    fn end(&self) -> &[Message] {
+        &self.0[self.0.len().saturating_sub(LAST_MESSAGES)..]
+    }
+
+    /// A message with a known symptom. An earlier one counts only if no other is clearly worse.
+    fn known(&self, engine: &str) -> Option<Message> {
+        let least = self.0.iter().map(|one| one.level).max()?.clamp(Level::Warning, Level::Error);
+        advice::log_texts(engine).find_map(|(text, is_common)| {
+            // The details of an error often follow it without a severity.
+            let earlier = self.0.iter().filter(|one| (one.level >= least || one.is_detail) && !is_common);
+            let at_end = self.end().iter().filter(|one| one.level >= least || !is_common);
+            earlier.chain(at_end).rev().find_map(|one| Some(Message { focus: one.lower.find(text)?, ..one.clone() }))
+        })
+    }
+
+    /// The last errors that belong together.
+    fn last_errors(&self) -> Vec<&Message> {
+        let errors: Vec<usize> = self.0.iter().positions(|one| one.level >= Level::Error).collect();
+        let event = errors.chunk_by(|one, next| next - one <= MAX_GAP + 1).next_back();
+        event.into_iter().flatten().map(|at| &self.0[*at]).collect()
+    }
+
+    /// That of them which the others follow from.
+    fn last_error(&self) -> Option<&Message> {
+        let newest_first = || self.last_errors().into_iter().rev().unique_by(|one| one.shape());
+        newest_first()
+            .find(|one| one.is_exception())
+            .or_else(|| newest_first().max_by_key(|one| (one.is_specific(), one.level)))
+    }
+}
+
+fn without_colours(line: &str) -> String {
+    let mut parts = line.split("\u{1b}[");
+    let first = parts.next();
+    first.into_iter().chain(parts.map(|part| part.split_once('m').map_or(part, |(_, text)| text))).collect()
+}
+
+/// The start and the end of a long text, in which each error wraps its cause.
+pub(super) fn both_ends(text: &str) -> String {
+    let letters = without_passwords(&phrase::clause(text)).chars().collect_vec();
+    let (half, gap) = (MAX_LINE_CHARS / 2, ['.'; 3]);
+    let kept = match letters.len() {
+        count if count > MAX_LINE_CHARS => [&letters[..half - gap.len()], &gap, &letters[count - half..]].concat(),
+        _ => letters,
+    };
+    excerpt(&String::from_iter(kept), 0)
+}
+
+/// The part of a line around the byte offset `at`.
+fn excerpt(line: &str, at: usize) -> String {
+    let total = line.chars().count();
+    let start = line[..at].chars().count().saturating_sub(MAX_LINE_CHARS / 3).min(total.saturating_sub(MAX_LINE_CHARS));
+    // Backticks mark the commands that this program suggests.
+    let text: String = line.chars().skip(start).take(MAX_LINE_CHARS).map(|c| if c == '`' { '\'' } else { c }).collect();
+    let dots = |is_cut| if is_cut { "..." } else { "" };
+    format!("{}{}{}", dots(start > 0), without_passwords(&phrase::clause(&text)), dots(start + MAX_LINE_CHARS < total))
+}
+
+/// Masks passwords in URLs and in assignments. A log can have secrets in any other form, too.
+fn without_passwords(line: &str) -> String {
+    let mask = |word: &str| {
+        let in_url = word
+            .split_once("://")
+            .and_then(|(scheme, rest)| Some(format!("{scheme}://***@{}", rest.rsplit_once('@')?.1)));
+        let is_secret =
+            |key: &str| ["password", "secret", "token"].iter().any(|end| key.to_ascii_lowercase().ends_with(end));
+        let assigned = || word.split_once('=').filter(|(key, _)| is_secret(key)).map(|(key, _)| format!("{key}=***"));
+        in_url.or_else(assigned).unwrap_or_else(|| word.to_owned())
+    };
+    line.split(' ').map(mask).collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reason(log: &str) -> String {
+        Log::parse(log).reason_of_exit("postgres").map(|one| one.excerpt()).unwrap_or_default()
+    }
+
+    #[test]
+    fn the_severity_is_that_of_the_format() {
+        for (line, level) in [
+            ("2026-12-01 02:59:50 UTC [7] FATAL:  x", Level::Fatal),
+            ("2026-12-01T02:59:50Z 0 [Warning] [MY-1] a fatal x", Level::Warning),
+            ("E1201 02:59:50.1 7 main.cc:1] x", Level::Error),
+            ("ts=1 level=error msg=x", Level::Error),
+            (r#"{"s":"F","msg":"x"}"#, Level::Fatal),
+            ("1:M 01 Dec 2026 02:59:55.001 * x", Level::Info),
+            ("1:M 01 Dec 2026 02:59:55.001 # Failed to x", Level::Error),
+            ("db \u{1b}[38;5;1mERROR\u{1b}[0m ==> x", Level::Error),
+        ] {
+            assert_eq!(Log::parse(line).0[0].level, level, "{line}");
+        }
+    }
+
+    #[test]
+    fn the_original_error_is_preferred_to_those_that_follow_from_it() {
+        assert_eq!(
+            reason("starting\nFATAL: no quorum\n\tat Main.failed(Main.java:1)\nshutdown error\nbye\n"),
+            "FATAL: no quorum"
+        );
+        let first = "[ERROR] the page size differs from that of the file";
+        assert_eq!(reason(&format!("{first}\n[ERROR] the storage engine has not started\n[ERROR] Aborting")), first);
+        assert_eq!(
+            reason("ERROR start\na.AException: x\nCaused by: b.BException: y\nINFO bye"),
+            "Caused by: b.BException: y"
+        );
+        assert_eq!([reason("starting\nbye\n"), reason("\n")], ["bye", ""]);
+    }
+
+    #[test]
+    fn an_old_error_of_a_running_server_counts_only_if_it_is_repeated() {
+        let trouble = |log: String| Log::parse(&log).lasting_trouble("postgres", false).unwrap().excerpt();
+        let round = format!("ERROR: no space left\n{}", "LOG: fine\n".repeat(20));
+        assert_eq!([trouble(round.repeat(2)), trouble(round)], ["ERROR: no space left", "LOG: fine"]);
+    }
+
+    #[test]
+    fn passwords_are_masked() {
+        let line = reason("FATAL: postgresql://repl:hunter2@db-0/x PGPASSWORD=hunter2 port=1");
+        assert_eq!(line, "FATAL: postgresql://***@db-0/x PGPASSWORD=*** port=1");
+    }
+
+    #[test]
+    fn a_long_line_is_cut_around_its_symptom() {
+        let line = reason(&format!("{0} No space left on device {0}", "\u{e9}".repeat(1000)));
+        assert!(line.contains("No space left on device") && line.chars().count() <= MAX_LINE_CHARS + 6, "{line}");
+    }
+}

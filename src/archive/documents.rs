@@ -1,0 +1,230 @@
+//! Finds the objects in a text. People append the output of several commands to one file, and paste it with their prompts.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::io::{BufRead, Read};
+
+use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde_json::{Map, Value};
+
+use super::ArchiveError;
+use super::encoding::Encoding;
+
+/// The maximum size of YAML or UTF-16, which is held in memory as a whole.
+const MAX_TEXT_BYTES: u64 = 256 << 20;
+
+/// A document has each of these keys once, so the next one begins with a repetition.
+const DOCUMENT_KEYS: [&str; 3] = ["apiVersion", "kind", "items"];
+
+/// `kubectl cluster-info dump` prints logs, which may be JSON, between these lines.
+const LOG_MARKS: [&str; 2] = ["==== START logs", "==== END logs"];
+
+/// Passes each object of a file to `add`, without the lists around it.
+pub(super) fn read(path: &str, input: &mut dyn BufRead, add: &mut dyn FnMut(Value)) -> Result<(), ArchiveError> {
+    let encoding = Encoding::of(input.fill_buf().map_err(ArchiveError::unreadable(path))?);
+    if let Encoding::Utf8(mark) = encoding {
+        input.consume(mark);
+        return read_text(path, input, add);
+    }
+    let mut bytes = Vec::new();
+    input.take(MAX_TEXT_BYTES).read_to_end(&mut bytes).map_err(ArchiveError::unreadable(path))?;
+    require_room(path, bytes.len())?;
+    read_text(path, &mut encoding.decode(bytes).ok_or_else(|| not_text(path))?.as_bytes(), add)
+}
+
+fn read_text(path: &str, input: &mut dyn BufRead, add: &mut dyn FnMut(Value)) -> Result<(), ArchiveError> {
+    let mut input = Counted { input, lines: 0 };
+    let (mut yaml, mut is_log) = (Yaml::default(), false);
+    loop {
+        let next = input.input.fill_buf().map_err(ArchiveError::unreadable(path))?;
+        if next.is_empty() {
+            return yaml.read(path, add);
+        }
+        if !is_log && is_json(if yaml.text.is_empty() { next.trim_ascii_start() } else { next }) {
+            std::mem::take(&mut yaml).read(path, add)?;
+            read_json(path, &mut input, add)?;
+            continue;
+        }
+        let mut line = Vec::new();
+        input.input.take(MAX_TEXT_BYTES).read_until(b'\n', &mut line).map_err(ArchiveError::unreadable(path))?;
+        require_room(path, yaml.text.len() + line.len())?;
+        let line = String::from_utf8_lossy(&line);
+        is_log = if is_log { !line.contains(LOG_MARKS[1]) } else { line.starts_with(LOG_MARKS[0]) };
+        if !is_log {
+            if line.contains('\0') {
+                return Err(not_text(path));
+            }
+            if yaml.ends_before(&line) {
+                std::mem::take(&mut yaml).read(path, add)?;
+            }
+            yaml.push(&line, input.lines);
+        }
+        input.lines += 1;
+    }
+}
+
+/// An object, or an array of them. A prompt may begin with a bracket, too.
+fn is_json(text: &[u8]) -> bool {
+    text.strip_prefix(b"[").map_or(text, <[u8]>::trim_ascii_start).starts_with(b"{")
+}
+
+fn read_json(path: &str, input: &mut Counted<'_>, add: &mut dyn FnMut(Value)) -> Result<(), ArchiveError> {
+    let before = input.lines;
+    Document(add).deserialize(&mut serde_json::Deserializer::from_reader(input)).map_err(|error| {
+        let fault = if error.is_eof() || error.is_io() { "is cut off" } else { "has invalid JSON" };
+        ArchiveError::malformed(path, format!("{fault} in line {}", before + error.line() as u64))
+    })
+}
+
+fn require_room(path: &str, bytes: usize) -> Result<(), ArchiveError> {
+    if bytes as u64 >= MAX_TEXT_BYTES {
+        return Err(ArchiveError::too_large(
+            path,
+            MAX_TEXT_BYTES,
+            "write it with `-o json`, which allows larger files",
+        ));
+    }
+    Ok(())
+}
+
+fn not_text(path: &str) -> ArchiveError {
+    ArchiveError::malformed(path, "is neither text nor a .tar, .tar.gz or .zip archive")
+}
+
+/// Counts lines, because each parser counts from the start of its own document.
+struct Counted<'a> {
+    input: &'a mut dyn BufRead,
+    lines: u64,
+}
+
+impl Read for Counted<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+        let length = self.input.read(buffer)?;
+        self.lines += buffer[..length].iter().map(|byte| u64::from(*byte == b'\n')).sum::<u64>();
+        Ok(length)
+    }
+}
+
+/// The lines of one YAML document.
+#[derive(Default)]
+struct Yaml {
+    text: String,
+    lines_before: u64,
+    /// The indentation of the whole document.
+    margin: String,
+    keys: BTreeSet<String>,
+    /// Whether the last line without indentation was no YAML, but a prompt or other output.
+    is_interrupted: bool,
+}
+
+impl Yaml {
+    fn ends_before(&self, line: &str) -> bool {
+        let line = line.strip_prefix(&self.margin).unwrap_or(line);
+        line.starts_with("---") || key_of(line).is_some_and(|key| self.keys.contains(key))
+    }
+
+    fn push(&mut self, line: &str, lines_before: u64) {
+        if self.text.is_empty() {
+            let content = line.trim_start();
+            if key_of(line).is_none() && key_of(content) != Some("apiVersion") && !line.starts_with("- apiVersion:") {
+                return;
+            }
+            (self.lines_before, self.margin) = (lines_before, line[..line.len() - content.len()].to_owned());
+        }
+        let line = line.strip_prefix(&self.margin).unwrap_or(line);
+        self.keys.extend(key_of(line).filter(|key| DOCUMENT_KEYS.contains(key)).map(str::to_owned));
+        if !line.starts_with([' ', '\t', '\r', '\n', '#']) {
+            self.is_interrupted = key_of(line).is_none() && !line.starts_with('-');
+        }
+        self.text.push_str(if self.is_interrupted { "\n" } else { line });
+    }
+
+    fn read(self, path: &str, add: &mut dyn FnMut(Value)) -> Result<(), ArchiveError> {
+        if self.text.is_empty() {
+            return Ok(());
+        }
+        let invalid =
+            |line| ArchiveError::malformed(path, format!("has invalid YAML in line {}", self.lines_before + line));
+        // The length was checked, and aliases have a limit of their own. Helm and kubectl also use the last of two equal keys.
+        let mut options = serde_saphyr::Options::default();
+        (options.budget, options.duplicate_keys) = (None, serde_saphyr::DuplicateKeyPolicy::LastWins);
+        let document: Value = serde_saphyr::from_str_with_options(&self.text, options)
+            .map_err(|error| invalid(error.location().map_or(1, |location| location.line())))?;
+        Document(add).deserialize(document).map_err(|_| invalid(1))
+    }
+}
+
+/// The field that a line without indentation begins with. kubectl's own messages look like one.
+fn key_of(line: &str) -> Option<&str> {
+    let (key, value) = line.split_once(':')?;
+    let key = key.trim_matches('"');
+    let is_field = key.starts_with(|letter: char| letter.is_ascii_lowercase())
+        && key.bytes().all(|letter| letter.is_ascii_alphanumeric())
+        && !["error", "warning"].contains(&key);
+    (is_field && value.chars().next().is_none_or(char::is_whitespace)).then_some(key)
+}
+
+/// Reads an object, or the items of a list one by one, so that a list is never held in memory as a whole.
+struct Document<'a>(&'a mut dyn FnMut(Value));
+
+impl<'de> DeserializeSeed<'de> for Document<'_> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+        deserializer.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Document<'_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a Kubernetes object or a list of them")
+    }
+
+    fn visit_unit<E>(self) -> Result<(), E> {
+        Ok(())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
+        while let Some(item) = items.next_element::<Value>()? {
+            if item["items"].is_array() {
+                Document(self.0).deserialize(item).map_err(serde::de::Error::custom)?;
+            } else {
+                self.0(item);
+            }
+        }
+        Ok(())
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
+        let (mut fields, mut untyped) = (Map::new(), None::<Vec<Value>>);
+        while let Some(field) = map.next_key::<String>()? {
+            if field != "items" {
+                fields.insert(field, map.next_value()?);
+                continue;
+            }
+            // The items of a typed list have no kind, and that of the list may follow them.
+            let untyped = untyped.get_or_insert_default();
+            let is_typed = fields.contains_key("kind") && fields.contains_key("apiVersion");
+            map.next_value_seed(Document(&mut |item| {
+                if is_typed || item["kind"].is_string() { self.0(typed(item, &fields)) } else { untyped.push(item) }
+            }))?;
+        }
+        match untyped {
+            Some(items) => items.into_iter().for_each(|item| self.0(typed(item, &fields))),
+            None => self.0(Value::Object(fields)),
+        }
+        Ok(())
+    }
+}
+
+/// Gives an item of a `PodList` the kind `Pod`.
+fn typed(mut item: Value, list: &Map<String, Value>) -> Value {
+    let kind = list.get("kind").and_then(|kind| kind.as_str()?.strip_suffix("List")).filter(|kind| !kind.is_empty());
+    if let (Value::Object(fields), Some(kind)) = (&mut item, kind) {
+        fields.entry("kind").or_insert_with(|| kind.into());
+        fields.entry("apiVersion").or_insert_with(|| list.get("apiVersion").cloned().unwrap_or_default());
+    }
+    item
+}
