@@ -39,9 +39,9 @@ spec:
           to: .
         - from: completions/kubectl_complete-stateful
           to: .
-        - from: kubectl-stateful-mover-linux-amd64
+        - from: stateful-mover-linux-amd64
           to: .
-        - from: kubectl-stateful-mover-linux-arm64
+        - from: stateful-mover-linux-arm64
           to: .
         - from: man
           to: .
@@ -60,9 +60,9 @@ spec:
           to: .
         - from: completions/kubectl_complete-stateful
           to: .
-        - from: kubectl-stateful-mover-linux-amd64
+        - from: stateful-mover-linux-amd64
           to: .
-        - from: kubectl-stateful-mover-linux-arm64
+        - from: stateful-mover-linux-arm64
           to: .
         - from: man
           to: .
@@ -81,9 +81,9 @@ spec:
           to: .
         - from: completions/kubectl_complete-stateful
           to: .
-        - from: kubectl-stateful-mover-linux-amd64
+        - from: stateful-mover-linux-amd64
           to: .
-        - from: kubectl-stateful-mover-linux-arm64
+        - from: stateful-mover-linux-arm64
           to: .
         - from: man
           to: .
@@ -102,9 +102,9 @@ spec:
           to: .
         - from: completions/kubectl_complete-stateful
           to: .
-        - from: kubectl-stateful-mover-linux-amd64
+        - from: stateful-mover-linux-amd64
           to: .
-        - from: kubectl-stateful-mover-linux-arm64
+        - from: stateful-mover-linux-arm64
           to: .
         - from: man
           to: .
@@ -123,9 +123,9 @@ spec:
           to: .
         - from: completions/kubectl_complete-stateful
           to: .
-        - from: kubectl-stateful-mover-linux-amd64
+        - from: stateful-mover-linux-amd64
           to: .
-        - from: kubectl-stateful-mover-linux-arm64
+        - from: stateful-mover-linux-arm64
           to: .
         - from: man
           to: .
@@ -144,9 +144,9 @@ spec:
           to: .
         - from: completions/kubectl_complete-stateful
           to: .
-        - from: kubectl-stateful-mover-linux-amd64
+        - from: stateful-mover-linux-amd64
           to: .
-        - from: kubectl-stateful-mover-linux-arm64
+        - from: stateful-mover-linux-arm64
           to: .
         - from: man
           to: .

@@ -18,7 +18,7 @@ const MAX_REQUEST_BYTES: u64 = 64 * 1024;
 
 /// Copy a volume between two pods, for `kubectl stateful migrate`; reads its request as one line of JSON from stdin
 #[derive(Debug, Parser)]
-#[command(name = "kubectl-stateful-mover", version, disable_help_subcommand = true)]
+#[command(name = "stateful-mover", version, disable_help_subcommand = true)]
 struct Cli {
     #[command(subcommand)]
     command: Command,

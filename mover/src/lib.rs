@@ -1,6 +1,6 @@
 //! The mover: copies a volume from one pod to another, repeatedly while it is in use and once more after its writers stopped.
 //!
-//! It is a separate program, `kubectl-stateful-mover`, static and Linux only. The plugin copies it into two pods and drives
+//! It is a separate program, `stateful-mover`, static and Linux only. The plugin copies it into two pods and drives
 //! it: one line of JSON on stdin ([`request`]), lines of JSON on stdout ([`event`]). docs/mover.md describes the protocol.
 //!
 //! ```text

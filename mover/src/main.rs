@@ -1,4 +1,4 @@
-//! Entry point of `kubectl-stateful-mover`, which the plugin starts in a pod.
+//! Entry point of `stateful-mover`, which the plugin starts in a pod.
 
 use std::process::ExitCode;
 

@@ -32,7 +32,7 @@ pub enum NoMover {
 pub fn find_mover(executable: &Path, architecture: &str) -> Result<PathBuf, NoMover> {
     let unreadable = |path: &Path, error| NoMover::Unreadable { path: path.to_owned(), error };
     let real = fs::canonicalize(executable).map_err(|error| unreadable(executable, error))?;
-    let path = real.with_file_name(format!("kubectl-stateful-mover-linux-{architecture}"));
+    let path = real.with_file_name(format!("stateful-mover-linux-{architecture}"));
     match fs::read(&path) {
         Ok(program) if is_static(&program, architecture) => Ok(path),
         Ok(_) => Err(NoMover::Unfit { path, architecture: architecture.to_owned() }),
@@ -99,7 +99,7 @@ mod tests {
         fs::write(&plugin, b"").unwrap();
         std::os::unix::fs::symlink(&plugin, &linked).unwrap();
         assert!(matches!(find_mover(&linked, "amd64"), Err(NoMover::Missing(_))));
-        let mover = directory.path().join("kubectl-stateful-mover-linux-amd64");
+        let mover = directory.path().join("stateful-mover-linux-amd64");
         fs::write(&mover, b"#!/bin/sh").unwrap();
         assert!(matches!(find_mover(&linked, "amd64"), Err(NoMover::Unfit { .. })));
         fs::write(&mover, elf(62, [1, 1])).unwrap();

@@ -12,7 +12,7 @@ const HOST: &str = "https://github.com/kubectl-stateful/kubectl-stateful";
 
 /// The programs that the plugin copies to nodes, with the architecture of the nodes.
 const MOVERS: [(&str, &str); 2] =
-    [("kubectl-stateful-mover-linux-amd64", "amd64"), ("kubectl-stateful-mover-linux-arm64", "arm64")];
+    [("stateful-mover-linux-amd64", "amd64"), ("stateful-mover-linux-arm64", "arm64")];
 
 fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
@@ -149,7 +149,7 @@ fn every_rule_detects_a_violation() {
         ("from: LICENSE", "from: README.md", "the licence"),
         ("from: kubectl-stateful\n", "from: other\n", "bin is among"),
         ("to: .\n", "to: ../..\n", "from and to"),
-        ("amd64\n          to: .\n        - from: kubectl-stateful-mover-linux-arm64", "x86", "a mover"),
+        ("amd64\n          to: .\n        - from: stateful-mover-linux-arm64", "x86", "a mover"),
     ];
     for (before, after, rule) in breaks {
         let manifest = filled_template();
@@ -160,7 +160,7 @@ fn every_rule_detects_a_violation() {
 }
 
 const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
-const MOVER_VERSION: &str = concat!("kubectl-stateful-mover ", env!("CARGO_PKG_VERSION"), "\n");
+const MOVER_VERSION: &str = concat!("stateful-mover ", env!("CARGO_PKG_VERSION"), "\n");
 
 fn run(program: &str, arguments: &[&str]) -> String {
     let output = Command::new(program).args(arguments).output().unwrap();
@@ -200,7 +200,7 @@ fn the_manifest_and_the_archives_in_dist_belong_together() {
 #[ignore = "needs dist, root"]
 fn the_mover_in_dist_runs_in_an_empty_root_directory() {
     let alone = tempfile::TempDir::new().unwrap();
-    let mover = root().join(format!("dist/kubectl-stateful-mover-linux-{ARCHITECTURE}"));
+    let mover = root().join(format!("dist/stateful-mover-linux-{ARCHITECTURE}"));
     std::fs::copy(mover, alone.path().join("mover")).unwrap();
     assert_eq!(run("chroot", &[alone.path().to_str().unwrap(), "/mover", "--version"]), MOVER_VERSION);
 }
@@ -220,7 +220,7 @@ fn runs_as_installed(platform: &Value, archive: &str) -> bool {
     for (mover, architecture) in MOVERS.iter().filter(|(mover, _)| file(mover).exists()) {
         assert_eq!(program::find_mover(&file(text(platform, "/bin")), architecture).unwrap(), file(mover));
     }
-    let mover = file(&format!("kubectl-stateful-mover-linux-{ARCHITECTURE}"));
+    let mover = file(&format!("stateful-mover-linux-{ARCHITECTURE}"));
     assert_eq!(run(mover.to_str().unwrap(), &["--version"]), MOVER_VERSION);
     let same = |name: &str, actual: &Path| {
         assert_eq!(std::fs::read(file(name)).unwrap(), std::fs::read(actual).unwrap(), "{name}");

@@ -25,7 +25,7 @@ pub(crate) fn require_mover() {
     let found = std::fs::read_dir(directory).expect("a folder").flatten();
     let there = found
         .map(|one| one.file_name().to_string_lossy().into_owned())
-        .any(|name| name.starts_with("kubectl-stateful-mover-linux-"));
+        .any(|name| name.starts_with("stateful-mover-linux-"));
     assert!(there, "no mover beside the plugin in {}: `PROFILE=dev scripts/mover` builds it", directory.display());
 }
 

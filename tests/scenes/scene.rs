@@ -145,7 +145,7 @@ impl Scene {
         mover[..6].copy_from_slice(b"\x7fELF\x02\x01");
         let machine = if ARCHITECTURE == "arm64" { 183 } else { 62 };
         (mover[18], mover[32], mover[54], mover[56], mover[64]) = (machine, 64, 56, 1, 1);
-        self.home.file(&format!("own/kubectl-stateful-mover-linux-{ARCHITECTURE}"), mover);
+        self.home.file(&format!("own/stateful-mover-linux-{ARCHITECTURE}"), mover);
         // A file that this process itself has written can be busy.
         let mut copy = self.home.command("sh");
         copy.args(["-c", r#"ln "$0" own 2>/dev/null || cp "$0" own"#, PROGRAM]);

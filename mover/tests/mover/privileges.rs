@@ -89,7 +89,7 @@ fn unprivileged(pair: &mut Pair) {
     let program = place.join("mover");
     // Copied by another process: a test that starts a program at this moment would inherit a descriptor open for writing, and the copy
     // could not be executed.
-    run("cp", &[env!("CARGO_BIN_EXE_kubectl-stateful-mover"), program.to_str().unwrap()]);
+    run("cp", &[env!("CARGO_BIN_EXE_stateful-mover"), program.to_str().unwrap()]);
     pair.user = Some(User { id: NOBODY, program });
 }
 

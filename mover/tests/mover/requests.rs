@@ -22,7 +22,7 @@ fn failure(event: Option<Event>) -> (FaultKind, String) {
 fn an_invalid_request_is_refused_and_not_repeated_in_the_error() {
     let secret = "302e020100300506032b657004220420deadbeef";
     for line in ["", "{}", "no JSON", &format!("{{\"version\":\"1\",\"key\":\"{secret}\"}}")] {
-        let mut mover = Command::new(env!("CARGO_BIN_EXE_kubectl-stateful-mover"))
+        let mut mover = Command::new(env!("CARGO_BIN_EXE_stateful-mover"))
             .arg("receive")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

@@ -57,7 +57,7 @@ impl Mover {
     pub(crate) fn start(word: &str, request: &impl serde::Serialize, user: Option<&User>) -> Self {
         let mut command = match user {
             Some(user) => Command::new(&user.program),
-            None => Command::new(env!("CARGO_BIN_EXE_kubectl-stateful-mover")),
+            None => Command::new(env!("CARGO_BIN_EXE_stateful-mover")),
         };
         if let Some(user) = user {
             command.uid(user.id).gid(user.id);
