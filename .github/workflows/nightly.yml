@@ -22,3 +22,12 @@ jobs:
     uses: ./.github/workflows/suite.yml
     with:
       kubernetes: ${{ matrix.kubernetes }}
+
+  # Advisories also appear without a commit.
+  dependencies:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: EmbarkStudios/cargo-deny-action@v2

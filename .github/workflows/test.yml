@@ -26,3 +26,11 @@ jobs:
         with:
           persist-credentials: false
       - run: cargo run --locked -- status db --from examples/healthy.json --check
+
+  dependencies:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: EmbarkStudios/cargo-deny-action@v2
