@@ -10,10 +10,17 @@ use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Command, FromArgMatches, ValueHint};
 use clap_complete::engine::{ArgValueCompleter, CompletionCandidate, complete};
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{Namespace, Node};
+use k8s_openapi::api::storage::v1::StorageClass;
 
 use crate::archive;
-use crate::cluster::{Cluster, ClusterError, ConnectArgs, KubeconfigEntry, Prompts, Scope};
-use crate::commands::namespace_args::{KINDS, NamespaceArgs};
+use crate::cluster::{Cluster, ConnectArgs, KubeconfigEntry, Prompts, Scope};
+use crate::collect::read_statefulsets;
+use crate::commands::namespace_args::{KINDS, NamespaceArgs, parse_names};
+use crate::journal::{JournalLocation, list_runs};
+use crate::model::Workload;
+use crate::plan::WorkloadRef;
 
 /// Timeout for reading names. The rest of the second is for starting the program and for the shell.
 const READ_TIMEOUT: Duration = Duration::from_millis(850);
@@ -54,27 +61,12 @@ pub fn render_completions(parser: Command, mut words: Vec<OsString>) -> String {
 /// Adds completers that read names from where the words typed so far point: namespace, context, file.
 pub fn add_name_completers(parser: Command, words: &[OsString]) -> Command {
     let typed = Arc::new(TypedWords::read(parser.clone(), words));
-    let completer = |name_kind: NameKind| {
+    let add = |arg: Arg| {
+        let Some(name_kind) = NameKind::of(&arg) else { return arg };
         let typed = Arc::clone(&typed);
-        ArgValueCompleter::new(move |current: &OsStr| typed.complete_names(name_kind, current))
+        arg.add(ArgValueCompleter::new(move |current: &OsStr| typed.complete_names(name_kind, current)))
     };
-    let sets = |subcommand: Command| subcommand.mut_arg("names", |arg| arg.add(completer(NameKind::StatefulSets)));
-    parser
-        .mut_arg("namespace", |arg| arg.add(completer(NameKind::Namespaces)))
-        .mut_arg("context", |arg| arg.add(completer(NameKind::Entry(KubeconfigEntry::Contexts))))
-        .mut_arg("cluster", |arg| arg.add(completer(NameKind::Entry(KubeconfigEntry::Clusters))))
-        .mut_arg("user", |arg| arg.add(completer(NameKind::Entry(KubeconfigEntry::Users))))
-        .mut_subcommand("status", sets)
-        .mut_subcommand("snapshot", sets)
-        .mut_subcommand("scale-down", sets)
-        .mut_subcommand("scale-up", sets)
-        .mut_subcommand("resize", sets)
-        .mut_subcommand("restart", sets)
-        .mut_subcommand("rollout", sets)
-        .mut_subcommand("cleanup", sets)
-        .mut_subcommand("resume", sets)
-        .mut_subcommand("undo", sets)
-        .mut_subcommand("history", sets)
+    parser.mut_args(add).mut_subcommands(|subcommand| subcommand.mut_args(add))
 }
 
 /// Records that a file name is expected, instead of listing files: the shell handles `~` and spaces better.
@@ -96,8 +88,31 @@ fn leave_files_to_the_shell(command: Command, wants_files: &Arc<AtomicBool>) -> 
 #[derive(Clone, Copy)]
 enum NameKind {
     StatefulSets,
+    Members,
+    Runs,
     Namespaces,
+    Nodes,
+    Classes,
     Entry(KubeconfigEntry),
+}
+
+impl NameKind {
+    /// Decides by the ID or the placeholder of an argument, so a new command needs no entry here.
+    fn of(arg: &Arg) -> Option<Self> {
+        let placeholder = arg.get_value_names()?.first()?.as_str();
+        Some(match (arg.get_id().as_str(), placeholder) {
+            ("names", _) => Self::StatefulSets,
+            ("run", _) => Self::Runs,
+            ("namespace" | "journal_namespace", _) => Self::Namespaces,
+            ("context", _) => Self::Entry(KubeconfigEntry::Contexts),
+            ("cluster", _) => Self::Entry(KubeconfigEntry::Clusters),
+            ("user", _) => Self::Entry(KubeconfigEntry::Users),
+            (_, "NODE") => Self::Nodes,
+            (_, "CLASS") => Self::Classes,
+            _ if placeholder.contains("POD") => Self::Members,
+            _ => return None,
+        })
+    }
 }
 
 /// The words typed so far that decide where names are read.
@@ -138,35 +153,69 @@ impl TypedWords {
             }
             _ => String::new(),
         };
-        let typed = self.clone();
-        let names = run_with_timeout(READ_TIMEOUT, move || typed.names(name_kind)).unwrap_or_default();
+        let (typed, word) = (self.clone(), current.clone());
+        let names = run_with_timeout(READ_TIMEOUT, move || typed.names(name_kind, &word)).unwrap_or_default();
         let offered = names.into_iter().map(|name| prefix.clone() + &name).filter(|name| name.starts_with(&current));
         let new = offered.filter(|name| !matches!(name_kind, NameKind::StatefulSets) || !self.names.contains(name));
         new.map(CompletionCandidate::new).collect()
     }
 
-    fn names(&self, name_kind: NameKind) -> Vec<String> {
+    fn names(&self, name_kind: NameKind, current: &str) -> Vec<String> {
         match (name_kind, &self.from) {
             (NameKind::Entry(entry), _) => self.connect.kubeconfig_names(entry),
-            (NameKind::StatefulSets | NameKind::Namespaces, Some(path)) => self.names_from_file(path, name_kind),
+            (_, Some(path)) => self.names_from_file(path, name_kind),
             // A StatefulSet cannot be selected by name across all namespaces.
             (NameKind::StatefulSets, None) if self.namespaces.all_namespaces => Vec::new(),
-            (NameKind::StatefulSets | NameKind::Namespaces, None) => {
-                let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            (_, None) => {
+                let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok();
                 runtime
-                    .ok()
-                    .and_then(|runtime| runtime.block_on(self.names_from_cluster(name_kind)).ok())
+                    .and_then(|runtime| runtime.block_on(self.names_from_cluster(name_kind, current)))
                     .unwrap_or_default()
             }
         }
     }
 
-    async fn names_from_cluster(&self, name_kind: NameKind) -> Result<Vec<String>, ClusterError> {
-        let cluster = Cluster::connect(&self.connect).await?;
-        if matches!(name_kind, NameKind::Namespaces) {
-            return cluster.names::<k8s_openapi::api::core::v1::Namespace>(&Scope::All).await;
+    async fn names_from_cluster(&self, name_kind: NameKind, current: &str) -> Option<Vec<String>> {
+        let cluster = &Cluster::connect(&self.connect).await.ok()?;
+        match name_kind {
+            NameKind::Namespaces => cluster.names::<Namespace>(&Scope::All).await.ok(),
+            NameKind::Nodes => cluster.names::<Node>(&Scope::All).await.ok(),
+            NameKind::Classes => cluster.names::<StorageClass>(&Scope::All).await.ok(),
+            NameKind::Members => self.members(cluster).await,
+            NameKind::Runs => {
+                let sets: Vec<_> = self.statefulsets(cluster).await?.iter().map(WorkloadRef::of).collect();
+                let namespace = self.namespaces.journal_namespace();
+                let found = list_runs(cluster, &sets, namespace.as_ref(), JournalLocation::Local).await.ok()?;
+                Some(found.into_iter().flat_map(|found| found.runs).map(|run| run.id).collect())
+            }
+            NameKind::StatefulSets => {
+                let mut names = cluster.names::<StatefulSet>(&self.namespaces.scope(cluster)).await.ok()?;
+                // Pods are offered only after `db-`, so that `d` completes to `db`.
+                if names.iter().any(|name| current.starts_with(&format!("{name}-"))) {
+                    names.extend(self.members(cluster).await.unwrap_or_default());
+                }
+                Some(names)
+            }
+            NameKind::Entry(_) => None,
         }
-        cluster.names::<k8s_openapi::api::apps::v1::StatefulSet>(&self.namespaces.scope(&cluster)).await
+    }
+
+    /// The StatefulSets of the database that was typed, or else all of the namespace.
+    async fn statefulsets(&self, cluster: &Cluster) -> Option<Vec<Workload>> {
+        let mut snapshot = read_statefulsets(cluster, &self.namespaces.scope(cluster)).await.ok()?;
+        let names = parse_names(&self.names).unwrap_or_default();
+        let is_typed =
+            |set: &Workload| names.iter().any(|name| set.is_called(name) || set.ordinal_of(name.as_str()).is_some());
+        if snapshot.workloads.iter().any(is_typed) {
+            snapshot.select(is_typed);
+        }
+        Some(snapshot.workloads)
+    }
+
+    /// Includes the members whose pod is missing: those are the ones to rebuild.
+    async fn members(&self, cluster: &Cluster) -> Option<Vec<String>> {
+        let sets = self.statefulsets(cluster).await?;
+        Some(sets.iter().flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal).0)).collect())
     }
 
     /// Names from the file of `--from`. Standard input cannot be read during completion.
@@ -179,7 +228,9 @@ impl TypedWords {
         let sets = contents.snapshot.workloads.into_iter();
         let mut names: Vec<String> = match name_kind {
             NameKind::Namespaces => sets.map(|workload| workload.meta.namespace.0).collect(),
-            NameKind::StatefulSets | NameKind::Entry(_) => sets
+            NameKind::Nodes => contents.snapshot.nodes.into_iter().map(|node| node.meta.name).collect(),
+            NameKind::Members | NameKind::Runs | NameKind::Classes | NameKind::Entry(_) => Vec::new(),
+            NameKind::StatefulSets => sets
                 .filter(|workload| scope.covers(&workload.meta.namespace))
                 .map(|workload| workload.meta.name)
                 .collect(),
