@@ -17,6 +17,9 @@ pub struct ConnectArgs {
     /// Path to the kubeconfig file [default: $KUBECONFIG, then ~/.kube/config]
     #[arg(long, global = true, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
+    /// Path to the kuberc file, for its policy on credential plugins [default: $KUBERC, then ~/.kube/kuberc]
+    #[arg(long, global = true, value_name = "FILE")]
+    pub kuberc: Option<PathBuf>,
     /// Context of the kubeconfig to use
     #[arg(long, global = true, value_name = "NAME")]
     pub context: Option<String>,
@@ -68,6 +71,30 @@ impl ConnectArgs {
     /// The contexts, clusters or users of the kubeconfig, for completion; none if it cannot be read.
     pub fn kubeconfig_names(&self, entry: KubeconfigEntry) -> Vec<String> {
         kubeconfig::names(self, entry)
+    }
+
+    /// The flags with which kubectl reaches the same cluster as the same user. A session has no timeout.
+    pub fn kubectl_flags(&self) -> Vec<String> {
+        let path = |path: &PathBuf| path.display().to_string();
+        let values = [
+            ("kubeconfig", &self.kubeconfig.as_ref().map(path)),
+            ("kuberc", &self.kuberc.as_ref().map(path)),
+            ("context", &self.context),
+            ("cluster", &self.cluster),
+            ("user", &self.user),
+            ("server", &self.server),
+            ("token", &self.token),
+            ("as", &self.as_user),
+            ("as-uid", &self.as_uid),
+            ("certificate-authority", &self.certificate_authority),
+            ("client-certificate", &self.client_certificate),
+            ("client-key", &self.client_key),
+            ("tls-server-name", &self.tls_server_name),
+            ("insecure-skip-tls-verify", &self.insecure_skip_tls_verify.then(|| true.to_string())),
+        ];
+        let given = values.into_iter().filter_map(|(flag, value)| Some((flag, value.as_ref()?)));
+        let groups = self.as_group.iter().map(|group| ("as-group", group));
+        given.chain(groups).map(|(flag, value)| format!("--{flag}={value}")).collect()
     }
 }
 

@@ -13,7 +13,7 @@ use kube::config::{
 };
 
 use super::connect::{ConnectArgs, Prompts};
-use super::{ClusterError, proxy};
+use super::{ClusterError, kuberc, proxy};
 
 /// Makes the configuration from flags, kubeconfig and environment. Also returns the name of the context, if that selects the cluster.
 pub(super) fn configure(args: &ConnectArgs) -> Result<(Config, Option<String>), ClusterError> {
@@ -25,6 +25,7 @@ pub(super) fn configure(args: &ConnectArgs) -> Result<(Config, Option<String>), 
     let mut cluster = cluster(&kubeconfig, args.cluster.as_ref().unwrap_or(&context.cluster))?;
     let mut user = user(&kubeconfig, args, &context)?;
     apply_overrides(&mut cluster, &mut user, args);
+    kuberc::enforce(args.kuberc.as_deref(), &mut user)?;
     let name = args.context.clone().or(kubeconfig.current_context);
     let is_overridden = args.cluster.is_some() || args.server.is_some();
     Ok((config(&cluster, user, context.namespace)?, name.filter(|_| !is_overridden)))

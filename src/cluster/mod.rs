@@ -7,6 +7,7 @@ mod connect;
 mod error;
 mod exec;
 mod kubeconfig;
+mod kuberc;
 mod list;
 mod logs;
 mod pending;

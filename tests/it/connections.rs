@@ -296,6 +296,48 @@ fn with_plugin(script: Option<&str>, more: &str) -> Home {
 }
 
 #[test]
+fn only_credential_plugins_that_kuberc_allows_are_run() {
+    let mut home = Home::new();
+    let plugin = home.executable("cloud-login", "#!/bin/sh\necho >\"$HOME/ran\"\n");
+    let runs = |home: &Home, args: &[&str]| {
+        home.run(args);
+        std::fs::remove_file(home.path("ran")).is_ok()
+    };
+    let user = "{exec: {apiVersion: client.authentication.k8s.io/v1, command: cloud-login}}";
+    home.kubeconfig(&kubeconfig("https://127.0.0.1:1", user));
+    let list = |entry: &str| format!("Allowlist\ncredentialPluginAllowlist: [{entry}]");
+    let set_policy = |home: &Home, policy: &str| {
+        let head = "apiVersion: kubectl.config.k8s.io/v1beta1\nkind: Preference";
+        home.file(".kube/kuberc", format!("{head}\ncredentialPluginPolicy: {policy}\n"));
+    };
+    for (policy, is_allowed) in [
+        ("AllowAll".to_owned(), true),
+        (list("{name: cloud-login}"), true),
+        (list(&format!("{{command: '{}'}}", plugin.display())), true),
+        (list("{command: /elsewhere/cloud-login}"), false),
+        (list(""), false),
+        ("[broken".to_owned(), false),
+        ("DenyAll".to_owned(), false),
+    ] {
+        set_policy(&home, &policy);
+        assert_eq!(runs(&home, &["status"]), is_allowed, "{policy}");
+    }
+    assert!(home.run(&["status"]).stderr().contains("credentialPluginPolicy is DenyAll"));
+    assert!(!runs(&home, &["__complete", "status", ""]));
+    home.set("KUBERC", "off");
+    assert!(runs(&home, &["status"]));
+    home.set("KUBERC", "");
+
+    // The kubeconfig cannot substitute another program of that name.
+    set_policy(&home, &list("{command: cloud-login}"));
+    home.kubeconfig(&kubeconfig(
+        "https://127.0.0.1:1",
+        &user.replace("}}", ", env: [{name: PATH, value: /elsewhere}]}}"),
+    ));
+    assert!(runs(&home, &["status"]));
+}
+
+#[test]
 fn failing_credential_plugins() {
     let output_of = |script: Option<&str>, more: &str| {
         let outcome = with_plugin(script, more).run(&["status"]);
