@@ -59,13 +59,18 @@ fn rules(permissions: &BTreeSet<Permission>) -> String {
 /// Generates the rules of a role in docs/rbac.md.
 #[track_caller]
 fn generate(name: &str, permissions: &BTreeSet<Permission>) {
-    let docs = std::fs::read_to_string(DOCS).unwrap();
+    generate_in(DOCS, name, permissions);
+}
+
+#[track_caller]
+fn generate_in(path: &str, name: &str, permissions: &BTreeSet<Permission>) {
+    let docs = std::fs::read_to_string(path).unwrap();
     let head = format!("name: kubectl-stateful-{name}\nrules:\n");
     let (before, rest) = docs.split_once(&head).unwrap_or_else(|| panic!("no role {name}"));
     let length = rest.lines().take_while(|line| line.starts_with("  ")).map(|line| line.len() + 1).sum();
     let (old, after) = rest.split_at(length);
     if std::env::var_os("UPDATE_RBAC").is_some() {
-        std::fs::write(DOCS, [before, &head, &rules(permissions), after].concat()).unwrap();
+        std::fs::write(path, [before, &head, &rules(permissions), after].concat()).unwrap();
     } else {
         assert_eq!(old, rules(permissions), "the role {name} is out of date");
     }
@@ -97,6 +102,27 @@ fn status_and_snapshot_need_exactly_the_documented_roles() {
     scene.run(&["status", "db"]).expect_exit(0);
     scene.run(&["snapshot", "db"]).expect_exit(0);
     generate_both("status", &[], &scene.permissions());
+}
+
+#[test]
+fn the_roles_to_apply_combine_the_documented_ones() {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/rbac.yaml");
+    let roles = |names: &str| documented(&names.split(' ').collect::<Vec<_>>());
+    let usage = BTreeSet::from([Permission::new("get", "", "nodes/proxy", "")]);
+    generate_in(file, "volume-usage", &usage);
+    // `kubectl exec` reads the pod first.
+    generate_in(file, "inspect", &(&roles("status") | &BTreeSet::from([Permission::new("get", "", "pods", "")])));
+    generate_in(file, "inspect-cluster", &(&roles("status-cluster") - &usage));
+    generate_in(
+        file,
+        "operate",
+        &roles("status change journal scale-down promote restart resize snapshots failover copy migrate"),
+    );
+    let mut cluster =
+        roles("status-cluster snapshots-cluster failover-cluster copy-cluster migrate-cluster migrate-off");
+    // For `cleanup`, which has no role of its own.
+    cluster.insert(Permission::new("delete", "", "persistentvolumes", ""));
+    generate_in(file, "operate-cluster", &(&cluster - &usage));
 }
 
 const SCALE_DOWN: [&str; 7] = ["scale-down", "q", "--replicas", "2", "--allow", "data-loss", "--yes"];

@@ -1,0 +1,141 @@
+# Roles for kubectl stateful. They grant nothing until you bind them: see docs/rbac.md. `scripts/docs` generates their rules.
+---
+# status, history and exec; for a RoleBinding. Not read-only: pods/exec gives full access to the databases.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: kubectl-stateful-inspect
+rules:
+  - apiGroups: [""]
+    resources: [pods/exec]
+    verbs: [create, get]
+  - apiGroups: [""]
+    resources: [pods/log]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [get, list]
+  - apiGroups: [""]
+    resources: [configmaps, events, persistentvolumeclaims, services]
+    verbs: [list]
+  - apiGroups: ["apps"]
+    resources: [statefulsets]
+    verbs: [list]
+  - apiGroups: ["autoscaling"]
+    resources: [horizontalpodautoscalers]
+    verbs: [list]
+  - apiGroups: ["discovery.k8s.io"]
+    resources: [endpointslices]
+    verbs: [list]
+  - apiGroups: ["policy"]
+    resources: [poddisruptionbudgets]
+    verbs: [list]
+---
+# Its cluster-scoped part; for a ClusterRoleBinding.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: kubectl-stateful-inspect-cluster
+rules:
+  - apiGroups: [""]
+    resources: [nodes, persistentvolumes]
+    verbs: [list]
+  - apiGroups: ["storage.k8s.io"]
+    resources: [csinodes, storageclasses, volumeattachments]
+    verbs: [list]
+---
+# All commands; for a RoleBinding.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: kubectl-stateful-operate
+rules:
+  - apiGroups: [""]
+    resources: [pods/eviction]
+    verbs: [create]
+  - apiGroups: [""]
+    resources: [configmaps, persistentvolumeclaims, pods]
+    verbs: [create, delete, get, list, patch]
+  - apiGroups: [""]
+    resources: [pods/exec]
+    verbs: [create, get]
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [create, list]
+  - apiGroups: [""]
+    resources: [pods/log]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [get, list, patch]
+  - apiGroups: [""]
+    resources: [resourcequotas]
+    verbs: [list]
+  - apiGroups: [""]
+    resources: [pods/resize]
+    verbs: [patch]
+  - apiGroups: ["apps"]
+    resources: [statefulsets]
+    verbs: [create, delete, get, list, patch]
+  - apiGroups: ["apps"]
+    resources: [controllerrevisions]
+    verbs: [get, list]
+  - apiGroups: ["apps"]
+    resources: [statefulsets/scale]
+    verbs: [get, patch]
+  - apiGroups: ["apps"]
+    resources: [daemonsets, replicasets]
+    verbs: [list]
+  - apiGroups: ["autoscaling"]
+    resources: [horizontalpodautoscalers]
+    verbs: [list]
+  - apiGroups: ["coordination.k8s.io"]
+    resources: [leases]
+    verbs: [create, get, patch]
+  - apiGroups: ["discovery.k8s.io"]
+    resources: [endpointslices]
+    verbs: [list]
+  - apiGroups: ["networking.k8s.io"]
+    resources: [networkpolicies]
+    verbs: [list]
+  - apiGroups: ["policy"]
+    resources: [poddisruptionbudgets]
+    verbs: [list]
+  - apiGroups: ["snapshot.storage.k8s.io"]
+    resources: [volumesnapshots]
+    verbs: [create, list]
+---
+# Its cluster-scoped part; for a ClusterRoleBinding. It can change every node and PersistentVolume.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: kubectl-stateful-operate-cluster
+rules:
+  - apiGroups: [""]
+    resources: [persistentvolumes]
+    verbs: [delete, get, list, patch]
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [get, list, patch]
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list]
+  - apiGroups: ["coordination.k8s.io"]
+    resources: [leases]
+    verbs: [list]
+  - apiGroups: ["snapshot.storage.k8s.io"]
+    resources: [volumesnapshotclasses]
+    verbs: [list]
+  - apiGroups: ["storage.k8s.io"]
+    resources: [csinodes, storageclasses, volumeattachments]
+    verbs: [list]
+---
+# How full the volumes are; for a ClusterRoleBinding. It allows commands in every pod of the cluster.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: kubectl-stateful-volume-usage
+rules:
+  - apiGroups: [""]
+    resources: [nodes/proxy]
+    verbs: [get]
