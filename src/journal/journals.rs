@@ -378,7 +378,9 @@ impl Journals<'_> {
             moves_primary,
             ..describe(&stored.workload, summary, changes, state)
         };
-        Vec::from_iter(run.unfinished_summary().map(describe))
+        let step = run.plan.step(run.steps_done()).filter(|_| state == RunState::Running);
+        let now = step.map(|step| format!("; now: {}", step.effect)).unwrap_or_default();
+        Vec::from_iter(run.unfinished_summary().map(|summary| describe(summary + &now)))
     }
 }
 

@@ -311,7 +311,7 @@ pub struct Plan {
     /// The volume on which a migrated member continues, if the user has chosen one (`--volume`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume: Option<VolumeChoice>,
-    /// The method and its cost, in one sentence; empty if the steps are enough.
+    /// The method and its cost, in one sentence; empty if the steps are enough. That of a switchover is "DATA; CLIENTS".
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub summary: String,
     /// Notes for people: which PVCs are kept, what cannot be undone.

@@ -124,14 +124,15 @@ impl Ui {
 
     /// Standard output as it is now: the terminal may have been resized.
     pub fn screen(&self) -> Screen {
-        Screen { width: self.size.now().map(|(columns, _)| columns), colour: self.colour, unicode: self.unicode }
+        let (width, height) = self.size.now().unzip();
+        Screen { width, height, colour: self.colour, unicode: self.unicode }
     }
 
     /// Standard error. Its stream removes colours where they are not supported.
     pub fn stderr_screen(&self) -> Screen {
         let size = if self.err_is_terminal { Size::of_terminal() } else { Size::None };
-        let width = self.size.now().or(size.now()).map(|(columns, _)| columns);
-        Screen { width, colour: true, unicode: self.unicode }
+        let (width, height) = self.size.now().or(size.now()).unzip();
+        Screen { width, height, colour: true, unicode: self.unicode }
     }
 
     /// Whether standard output is a terminal.

@@ -37,7 +37,7 @@ impl Write for Closed {
 
 fn ui(width: Option<usize>, verbosity: Verbosity) -> (Ui, Buffer, Buffer) {
     let (out, err) = (Buffer::default(), Buffer::default());
-    let screen = Screen { width, colour: false, unicode: true };
+    let screen = Screen { width, ..Screen::PLAIN };
     (Ui::into_buffers(out.clone(), err.clone(), screen, verbosity), out, err)
 }
 

@@ -3,7 +3,7 @@
 use crate::phrase;
 use crate::plan::{Event, Goal, Plan, When};
 
-/// Describes an event: `1/2 scale from 3 to 2 replicas, 12s of 6m: pod/db-2 is terminating`. Only steps that were shown are `numbered`.
+/// Describes an event: `1/2 scale from 3 to 2 replicas, 12s (timeout 6m): pod/db-2 is terminating`. Only steps that were shown are `numbered`.
 pub fn line(event: &Event, plan: &Plan, numbered: bool) -> String {
     let step = |at: usize| {
         let effect = plan.step(at).map(|step| step.effect.to_string()).unwrap_or_default();
@@ -13,7 +13,7 @@ pub fn line(event: &Event, plan: &Plan, numbered: bool) -> String {
         Event::Started { step: at } => step(*at),
         Event::Waiting { step: at, why, since, timeout, progress: _ } => {
             let (since, timeout) = (phrase::duration(since.as_secs()), phrase::duration(timeout.as_secs()));
-            format!("{}, {since} of {timeout}: {why}", step(*at))
+            format!("{}, {since} (timeout {timeout}): {why}", step(*at))
         }
         Event::Done { step: at, took } => {
             let took = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
@@ -32,14 +32,24 @@ pub fn service_restored(step: usize, plan: &Plan, now: jiff::Timestamp) -> Optio
     };
     let outage = plan.failed_at.map(|at| phrase::duration(now.duration_since(at).as_secs()));
     let outage = outage.map(|outage| format!(", {outage} after {from} failed")).unwrap_or_default();
-    if let Goal::Exchange { .. } = plan.goal {
-        return (step == *plan.downtime()?.end())
-            .then(|| format!("{from} has the data of {to}: writes work again{outage}"));
+    let result = if let Goal::Exchange { .. } = plan.goal {
+        format!("{from} has the data of {to}")
+    } else {
+        format!("{to} is the primary")
+    };
+    (step == restoring_step(plan)?).then(|| format!("{result}: writes work again{outage}"))
+}
+
+/// The step of a failover with which writes resume; `None` for other plans.
+pub(super) fn restoring_step(plan: &Plan) -> Option<usize> {
+    if let Goal::Exchange { failover: true, .. } = plan.goal {
+        return Some(*plan.downtime()?.end());
     }
+    let Goal::Promote { from: Some(_), failover: true, .. } = plan.goal else { return None };
     let promotion = plan.point_of_no_return()?;
     let routing = plan
         .steps()
         .skip(promotion + 1)
         .take_while(|step| step.when == When::Always && step.effect.redirects_clients());
-    (step == promotion + routing.count()).then(|| format!("{to} is the primary: writes work again{outage}"))
+    Some(promotion + routing.count())
 }

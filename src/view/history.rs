@@ -38,8 +38,8 @@ pub fn history(lines: &[Line], layout: Layout, screen: &Screen) -> String {
     let mut columns = vec![
         column("RUN", 0, &|id, _| Cell::new(id)),
         column("OPERATION", 0, &|_, run| run_cell(run, &|run| operation(&run.plan.goal))),
-        column("STEPS", 2, &|_, run| run_cell(run, &|run| format!("{}/{}", run.steps_done(), run.plan.step_count()))),
-        column("BY", 3, &|_, run| run_cell(run, &|run| started_by(run))),
+        column("STEPS", 3, &|_, run| run_cell(run, &|run| format!("{}/{}", run.steps_done(), run.plan.step_count()))),
+        column("BY", 2, &|_, run| run_cell(run, &|run| started_by(run))),
         column("OUTCOME", 0, &|_, run| outcome_cell(run)),
     ];
     if lines.iter().any(|line| line.local) {

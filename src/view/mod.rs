@@ -18,6 +18,7 @@ pub mod history;
 pub mod json;
 pub mod list;
 mod paragraph;
+mod phases;
 pub mod plan;
 pub mod refusal;
 pub mod restart;
@@ -33,6 +34,8 @@ pub use flags::CommandFlags;
 pub struct Screen {
     /// Columns of the terminal; `None` without a terminal: then nothing is cut or wrapped.
     pub width: Option<usize>,
+    /// Its rows; `None` without a terminal: a log gets everything.
+    pub height: Option<usize>,
     /// Whether to use colours.
     pub colour: bool,
     /// Whether to use characters beyond ASCII.
@@ -41,7 +44,7 @@ pub struct Screen {
 
 impl Screen {
     /// For a pipe: no width, no colours.
-    pub const PLAIN: Self = Self { width: None, colour: false, unicode: true };
+    pub const PLAIN: Self = Self { width: None, height: None, colour: false, unicode: true };
 }
 
 /// How much a table shows.

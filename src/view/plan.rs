@@ -2,7 +2,7 @@
 
 use itertools::Itertools;
 
-use super::Screen;
+use super::{Screen, phases};
 use super::difference::{ChangeKind, differences};
 use super::paragraph::Paragraph;
 use super::style::{BAD, DIM, GOOD, HEADLINE, PLAIN, WARNING};
@@ -24,11 +24,21 @@ pub enum Detail {
     Operations,
 }
 
-/// Writes a plan that has not been started.
+/// Writes a plan that has not been started: on a terminal its phases, for a log or with details each step.
 pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
     let mut out = String::new();
     Paragraph { prefix: "", prefix_style: PLAIN, body: &headline(plan), body_style: HEADLINE, indent: 2 }
         .write(&mut out, screen);
+    if detail == Detail::Effect && screen.height.is_some() {
+        phases::write_phases(&mut out, plan, screen);
+        for body in plan.notes.iter().chain(&plan.interim_notes) {
+            Paragraph { prefix: "  - ", prefix_style: DIM, body, body_style: PLAIN, indent: 4 }.write(&mut out, screen);
+        }
+        let body = "-o wide shows each step with its checks, timeout and undo";
+        Paragraph { prefix: "  ", prefix_style: PLAIN, body, body_style: DIM, indent: 4 }.write(&mut out, screen);
+        phases::write_consequences(&mut out, plan, screen);
+        return out;
+    }
     if !plan.summary.is_empty() && plan.confirmations.is_empty() {
         Paragraph { prefix: "  ", prefix_style: PLAIN, body: &plan.summary, body_style: PLAIN, indent: 2 }
             .write(&mut out, screen);
@@ -139,6 +149,13 @@ pub fn changes(before: &Plan, now: &Plan, screen: &Screen) -> String {
     out
 }
 
+/// Writes how far a run has got, below its plan: on a terminal in one line.
+pub fn progress(of: &Run, screen: &Screen) -> String {
+    let next = of.plan.steps().enumerate().find(|(index, _)| of.progress(*index) != Progress::Done);
+    let Some((_, next)) = next.filter(|_| screen.height.is_some()) else { return run(of, screen) };
+    notes(&[format!("{} of {} steps done; next: {}", of.steps_done(), of.plan.step_count(), next.effect)], screen)
+}
+
 /// Writes the state of every step of a run.
 pub fn run(run: &Run, screen: &Screen) -> String {
     let mut out = String::new();
@@ -222,12 +239,15 @@ fn line(out: &mut String, text: &str, screen: &Screen) {
     Paragraph { prefix: "  ", prefix_style: PLAIN, body: text, body_style: WARNING, indent: 2 }.write(out, screen);
 }
 
-fn draw_step(out: &mut String, index: usize, step: &Step, screen: &Screen) {
-    let prefix = format!("  {:>2}  ", index + 1);
-    let body = match step.when {
+pub(super) fn describe(step: &Step) -> String {
+    match step.when {
         When::Always => step.effect.to_string(),
         When::UnlessApplied => format!("{}, unless already done", step.effect),
-    };
+    }
+}
+
+fn draw_step(out: &mut String, index: usize, step: &Step, screen: &Screen) {
+    let (prefix, body) = (format!("  {:>2}  ", index + 1), describe(step));
     Paragraph { prefix: &prefix, prefix_style: DIM, body: &body, body_style: HEADLINE, indent: INDENT }
         .write(out, screen);
 }

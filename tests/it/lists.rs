@@ -5,8 +5,8 @@ use kubectl_stateful::view::{Layout, Screen};
 
 use crate::support::reports;
 
-const AT_80: Screen = Screen { width: Some(80), colour: false, unicode: true };
-const AT_160: Screen = Screen { width: Some(160), colour: false, unicode: true };
+const AT_80: Screen = Screen { width: Some(80), ..Screen::PLAIN };
+const AT_160: Screen = Screen { width: Some(160), ..Screen::PLAIN };
 
 #[test]
 fn several_statefulsets_at_80_columns() {

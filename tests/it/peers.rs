@@ -10,7 +10,7 @@ use kubectl_stateful::model::{
 };
 use kubectl_stateful::view::{Layout, Screen, Width, list, status};
 
-const AT_80: Screen = Screen { width: Some(80), colour: false, unicode: true };
+const AT_80: Screen = Screen { width: Some(80), ..Screen::PLAIN };
 const WIDE: Layout = Layout { width: Width::Wide, no_headers: false };
 
 fn recorded(path: &str) -> String {

@@ -6,8 +6,8 @@ use kubectl_stateful::view::{Layout, Screen, Width, status, text};
 
 use crate::support::reports;
 
-const AT_80: Screen = Screen { width: Some(80), colour: false, unicode: true };
-const AT_160: Screen = Screen { width: Some(160), colour: false, unicode: true };
+const AT_80: Screen = Screen { width: Some(80), ..Screen::PLAIN };
+const AT_160: Screen = Screen { width: Some(160), ..Screen::PLAIN };
 const WIDE: Layout = Layout { width: Width::Wide, no_headers: false };
 const NO_HEADERS: Layout = Layout { width: Width::Default, no_headers: true };
 

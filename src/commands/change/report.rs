@@ -120,7 +120,8 @@ impl Change<'_> {
         let (Written::All | Written::ReaderGone) = self.context.ui.print_wrapped(&text)?;
         let ui = &self.context.ui;
         if self.args.data_format().is_none() {
-            let notes = if plan.drain().is_some() { &plan.cleanup_notes } else { &plan.notes };
+            // A rolling restart plans each run anew, so its notes may differ from those that were shown.
+            let notes = if plan.rolling().is_some() { &plan.notes } else { &plan.cleanup_notes };
             ui.print_stderr(&plan::notes(notes, &ui.stderr_screen()));
             ui.print_stderr(&plan::ways_back(plan, &ui.stderr_screen()));
         }

@@ -1,26 +1,44 @@
 //! The causes, each with its consequences and what to do.
 
+use super::Omit;
 use crate::analyze::report::{MergedFinding, Report};
 use crate::model::{Code, Severity};
 use crate::view::paragraph::{self, Paragraph};
-use crate::view::style::{CRITICAL, DIM, PLAIN, WARNING};
+use crate::view::style::{CRITICAL, DIM, HEADLINE, PLAIN, WARNING};
 use crate::view::{Layout, Screen, Width};
 
-/// Writes the causes of these severities, each after an empty line unless they are notes.
-pub(super) fn write(out: &mut String, report: &Report, severities: &[Severity], layout: Layout, screen: &Screen) {
-    // In an emergency, the last command on the screen should be one that helps.
+/// The note about a plan that runs now.
+pub(super) fn running_change(report: &Report) -> Option<&MergedFinding> {
+    report.causes().find(|finding| is_running_change(finding))
+}
+
+fn is_running_change(finding: &MergedFinding) -> bool {
+    finding.code == Code::UnfinishedRun && finding.severity == Severity::Note
+}
+
+/// Writes the notes, a running change and the problems, so that the last command on the screen is one that helps.
+pub(super) fn write(out: &mut String, report: &Report, omit: Omit, layout: Layout, screen: &Screen) {
     let is_urgent = layout.width == Width::Default
         && report.first_problem().is_some_and(|first| first.severity == Severity::Critical);
-    let is_shown = |finding: &&MergedFinding| {
-        !(is_urgent && finding.severity == Severity::Note && finding.code == Code::PdbMissing)
-    };
-    let causes = || report.causes().filter(|finding| severities.contains(&finding.severity)).filter(is_shown);
-    let Some(longest) = causes().map(|finding| finding.severity.word().len()).max() else { return };
-    for (index, cause) in causes().enumerate() {
-        if index == 0 || cause.severity != Severity::Note {
-            out.push('\n');
+    let (mut notes, problems): (Vec<_>, Vec<_>) = report.causes().partition(|one| one.severity == Severity::Note);
+    notes.retain(|note| !(omit >= Omit::Notes || is_running_change(note) || is_urgent && note.code == Code::PdbMissing));
+    for causes in [notes, Vec::from_iter(running_change(report)), problems] {
+        let indent = causes.iter().map(|cause| label(cause).0.len() + 2).max().unwrap_or_default();
+        for (index, cause) in causes.into_iter().enumerate() {
+            if index == 0 || cause.severity != Severity::Note {
+                out.push('\n');
+            }
+            Block { out, indent, omit, layout, screen }.write(report, cause);
         }
-        Block { out, indent: longest + 2, layout, screen }.write(report, cause);
+    }
+}
+
+fn label(cause: &MergedFinding) -> (&'static str, anstyle::Style) {
+    match cause.severity {
+        Severity::Critical => (cause.severity.word(), CRITICAL),
+        Severity::Warning => (cause.severity.word(), WARNING),
+        Severity::Note if is_running_change(cause) => ("RUNNING", HEADLINE),
+        Severity::Note => (cause.severity.word(), DIM),
     }
 }
 
@@ -28,6 +46,7 @@ pub(super) fn write(out: &mut String, report: &Report, severities: &[Severity], 
 struct Block<'a> {
     out: &'a mut String,
     indent: usize,
+    omit: Omit,
     layout: Layout,
     screen: &'a Screen,
 }
@@ -35,16 +54,16 @@ struct Block<'a> {
 impl Block<'_> {
     fn write(&mut self, report: &Report, cause: &MergedFinding) {
         let (indent, is_wide) = (self.indent, self.layout.width == Width::Wide);
-        let prefix = format!("{:indent$}", cause.severity.word());
-        let prefix_style = match cause.severity {
-            Severity::Critical => CRITICAL,
-            Severity::Warning => WARNING,
-            Severity::Note => DIM,
-        };
+        let (word, prefix_style) = label(cause);
+        let prefix = format!("{word:indent$}");
+        let is_brief = self.omit >= Omit::Explanations && cause.severity == Severity::Note && !is_running_change(cause);
         let with_code = |finding: &MergedFinding| format!("{} [{}]", finding.message, finding.code);
-        let message = if is_wide { with_code(cause) } else { cause.message.to_string() };
+        let message = if is_wide { with_code(cause) } else if is_brief { cause.message.summary() } else { cause.message.to_string() };
         Paragraph { prefix: &prefix, prefix_style, body: &message, body_style: PLAIN, indent }
             .write(self.out, self.screen);
+        if is_brief {
+            return;
+        }
         for quote in &cause.quotes {
             let is_own = cause.subject.is_pod(&quote.pod) && cause.others.is_empty();
             let pod = if is_own { String::new() } else { format!(" of {}", quote.pod) };
@@ -55,7 +74,7 @@ impl Block<'_> {
         let consequences = report.findings.iter().filter(|finding| finding.caused_by.contains(&reference));
         if is_wide {
             consequences.for_each(|finding| self.line("leads to: ", &with_code(finding), DIM));
-        } else {
+        } else if self.omit < Omit::Consequences {
             let others = consequences.filter(|finding| finding.message.summary() != cause.message.summary());
             self.line("leads to: ", &summarise(others), DIM);
         }

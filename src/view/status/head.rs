@@ -1,6 +1,6 @@
 //! The headline, and one line for each aspect of the StatefulSet.
 
-use super::{cells, knows_engine};
+use super::{Omit, cells, findings, knows_engine};
 use crate::analyze::facts::{Head, Owner, PdbSummary, Rollout, is_peer_cluster};
 use crate::analyze::report::Report;
 use crate::model::{Code, Known, PodName, Role};
@@ -11,8 +11,12 @@ use crate::view::style::{DIM, HEADLINE, PLAIN};
 
 const INDENT: usize = 12;
 
-pub(super) fn write_headline(out: &mut String, report: &Report, screen: &Screen) {
-    let (state, verdict) = headline(report);
+pub(super) fn write_headline(out: &mut String, report: &Report, omit: Omit, screen: &Screen) {
+    let (state, mut verdict) = headline(report);
+    if omit >= Omit::Details && report.first_problem().is_some() {
+        // The cause follows on the same screen.
+        verdict = report.head.verdict.alarm.clone().or(verdict);
+    }
     let line = verdict.as_ref().map_or_else(|| state.clone(), |verdict| format!("{state}; {verdict}"));
     let mut write = |prefix, body: &str| {
         Paragraph { prefix, prefix_style: PLAIN, body, body_style: HEADLINE, indent: 2 }.write(out, screen);
@@ -27,10 +31,12 @@ pub(super) fn write_headline(out: &mut String, report: &Report, screen: &Screen)
     }
 }
 
-pub(super) fn write_details(out: &mut String, report: &Report, sets: &[Report], screen: &Screen) {
+pub(super) fn write_details(out: &mut String, report: &Report, sets: &[Report], omit: Omit, screen: &Screen) {
     let mut lines = vec![("engine", describe_engine(report)), ("commits", commits(&report.head))];
     lines.extend(std::iter::once("clients").chain(std::iter::repeat("")).zip(report.head.poolers.clone()));
-    if let Some(database) = &report.head.database {
+    if omit >= Omit::Details {
+        lines.retain(|_| omit < Omit::Notes);
+    } else if let Some(database) = &report.head.database {
         let names: Vec<&str> = sets.iter().map(|set| set.head.name.as_str()).collect();
         lines.push(("members", format!("in StatefulSets {} ({})", phrase::list(&names), database.grouped_by)));
         lines.extend(by_statefulset("storage", sets, storage));
@@ -49,7 +55,7 @@ pub(super) fn write_details(out: &mut String, report: &Report, sets: &[Report], 
         ]);
     }
     lines.extend(report.is_healthy().then(|| ("unchecked", report.head.unchecked.join(", "))));
-    lines.extend(report.first_problem().map(|_| ("pods", report.head.verdict.safe_to_stop.clone())));
+    lines.extend(report.first_problem().filter(|_| omit == Omit::Nothing).map(|_| ("pods", report.head.verdict.safe_to_stop.clone())));
     for (label, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
         let prefix = format!("{:INDENT$}", format!("  {label}"));
         Paragraph { prefix: &prefix, prefix_style: DIM, body, body_style: PLAIN, indent: INDENT }.write(out, screen);
@@ -99,6 +105,7 @@ fn headline(report: &Report) -> (String, Option<String>) {
             alarm.clone()
         }
         (Some(cause), _) => head.verdict.with_alarm(&cause.message_after(&subject).summary()),
+        (None, _) if findings::running_change(report).is_some() => "a change is running".to_owned(),
         (None, _) => head.verdict.to_string(),
     };
     match ready {

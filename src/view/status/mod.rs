@@ -1,4 +1,4 @@
-//! The screen of one database: headline, causes, details, table, notes.
+//! The screen of one database: verdict, details, table, notes, and last the causes with what to type.
 
 mod cells;
 mod findings;
@@ -7,34 +7,72 @@ mod notes;
 mod orphaned;
 mod rows;
 
-use super::{Layout, Screen};
+use super::paragraph::Paragraph;
+use super::style::DIM;
+use super::{Layout, Screen, Width};
 use crate::analyze::report::Report;
 use crate::engines;
-use crate::model::Severity;
 use notes::Notes;
+
+/// What a screen leaves out in order to fit its terminal. Each includes the earlier ones.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Omit {
+    Nothing,
+    /// The lines about storage, network and rollout; with a problem, also why a pod is not safe to stop.
+    Details,
+    /// The evidence and the commands of notes, and the table of orphaned PVCs.
+    Explanations,
+    /// All but the verdict, the table, a running change and the causes.
+    Notes,
+    /// What follows from a cause.
+    Consequences,
+}
 
 /// Writes the screen of one database, from the reports of its StatefulSets.
 pub fn render(sets: &[Report], layout: Layout, screen: &Screen) -> String {
     let report = &*Report::of_database(sets);
-    let mut out = String::new();
-    let notes = Notes::of(report);
     if layout.no_headers {
-        rows::write(&mut out, report, &notes, layout, screen);
+        let mut out = String::new();
+        rows::write(&mut out, report, &Notes::default(), layout, screen);
         return out;
     }
-    head::write_headline(&mut out, report, screen);
-    if report.first_problem().is_some() {
-        findings::write(&mut out, report, &[Severity::Critical, Severity::Warning], layout, screen);
-        out.push('\n');
+    let height = screen.height.filter(|_| layout.width == Width::Default).unwrap_or(usize::MAX);
+    // If the table does not fit, the user scrolls anyway. The prompt takes a row.
+    let fits = |text: &String| text.lines().count() < height || report.rows.len() >= height;
+    let draw = |omit| draw(report, sets, omit, layout, screen);
+    let mut fuller = [Omit::Nothing, Omit::Details, Omit::Explanations, Omit::Notes].into_iter().map(draw);
+    fuller.find(fits).unwrap_or_else(|| draw(Omit::Consequences))
+}
+
+/// Writes only the verdict and the table, for the end of a change.
+pub fn render_state(sets: &[Report], screen: &Screen) -> String {
+    let (report, mut out) = (&*Report::of_database(sets), "\n".to_owned());
+    head::write_headline(&mut out, report, Omit::Nothing, screen);
+    rows::write(&mut out, report, &Notes::default(), Layout::default(), screen);
+    out
+}
+
+fn draw(report: &Report, sets: &[Report], omit: Omit, layout: Layout, screen: &Screen) -> String {
+    let mut out = String::new();
+    // During an outage or a change, nobody asks which pod is safe to stop.
+    let is_calm = report.first_problem().is_none() && findings::running_change(report).is_none();
+    let has_footnotes = omit < if is_calm { Omit::Notes } else { Omit::Details };
+    let notes = if has_footnotes { Notes::of(report) } else { Notes::default() };
+    head::write_headline(&mut out, report, omit, screen);
+    head::write_details(&mut out, report, sets, omit, screen);
+    if omit > Omit::Nothing {
+        let body = "shortened to fit; -o wide shows everything";
+        Paragraph { prefix: "  ", prefix_style: DIM, body, body_style: DIM, indent: 2 }.write(&mut out, screen);
     }
-    head::write_details(&mut out, report, sets, screen);
     if !report.rows.is_empty() {
         out.push('\n');
         rows::write(&mut out, report, &notes, layout, screen);
     }
-    notes.write(&mut out, screen);
-    orphaned::write(&mut out, report, layout, screen);
-    findings::write(&mut out, report, &[Severity::Note], layout, screen);
+    notes.write(&mut out, layout, screen);
+    if omit < Omit::Explanations {
+        orphaned::write(&mut out, report, layout, screen);
+    }
+    findings::write(&mut out, report, omit, layout, screen);
     out
 }
 

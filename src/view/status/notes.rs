@@ -5,9 +5,10 @@ use crate::analyze::report::Report;
 use crate::model::Subject;
 use crate::view::paragraph::{self, Paragraph};
 use crate::view::style::{DIM, PLAIN};
-use crate::view::{Screen, text};
+use crate::view::{Layout, Screen, Width, text};
 
 /// The notes of one table.
+#[derive(Default)]
 pub(super) struct Notes<'a> {
     notes: Vec<Note<'a>>,
     /// The objects with a finding, which explains their state.
@@ -65,7 +66,7 @@ impl<'a> Notes<'a> {
         if numbers.is_empty() { String::new() } else { format!(" ({})", numbers.join(",")) }
     }
 
-    pub(super) fn write(&self, out: &mut String, screen: &Screen) {
+    pub(super) fn write(&self, out: &mut String, layout: Layout, screen: &Screen) {
         if !self.notes.is_empty() {
             out.push('\n');
         }
@@ -74,7 +75,8 @@ impl<'a> Notes<'a> {
             let indent = text::width(&prefix);
             Paragraph { prefix: &prefix, prefix_style: DIM, body: note.why, body_style: PLAIN, indent }
                 .write(out, screen);
-            if let Some(next) = note.next {
+            // Below a healthy database, a command reads as advice.
+            if let Some(next) = note.next.filter(|_| layout.width == Width::Wide) {
                 paragraph::command(out, indent, next, screen);
             }
         }

@@ -22,7 +22,7 @@ struct Line<'a> {
 
 pub(super) fn write(out: &mut String, report: &Report, notes: &Notes, layout: Layout, screen: &Screen) {
     let lines = lines(&report.rows, layout.width);
-    let builder = ColumnBuilder { report, notes, show_markers: !layout.no_headers, lines: &lines };
+    let builder = ColumnBuilder { report, notes, lines: &lines };
     let mut columns = match layout.width {
         Width::Default => builder.default_columns(),
         Width::Wide => builder.wide_columns(),
@@ -65,7 +65,6 @@ fn shown_claim(row: &Row, width: Width) -> Option<&RowClaim> {
 struct ColumnBuilder<'a> {
     report: &'a Report,
     notes: &'a Notes<'a>,
-    show_markers: bool,
     lines: &'a [Line<'a>],
 }
 
@@ -135,14 +134,14 @@ impl<'a> ColumnBuilder<'a> {
         vec![
             self.row_column("POD", 0, |row| Cell::new(row.pod.as_str())),
             self.row_column("READY", 0, |row| {
-                cells::ready(row, &if self.show_markers { self.notes.state_marker(row) } else { String::new() })
+                cells::ready(row, &self.notes.state_marker(row))
             }),
         ]
     }
 
     fn safe(&self) -> Column {
         self.row_column("SAFE", 0, |row| {
-            cells::safe(row, &if self.show_markers { self.notes.safe_marker(row) } else { String::new() })
+            cells::safe(row, &self.notes.safe_marker(row))
         })
     }
 

@@ -1,0 +1,123 @@
+//! A plan for a terminal: its phases, and last, directly above the question, what it means for data and clients.
+
+use std::ops::Range;
+
+use itertools::Itertools;
+
+use super::paragraph::Paragraph;
+use super::style::{DIM, HEADLINE, PLAIN, WARNING};
+use super::{Screen, event};
+use crate::plan::{Goal, Plan, Stage, Undo};
+
+/// Where a step is in relation to the outage, or else to the point of no return.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Part {
+    Before,
+    During,
+    After,
+}
+
+/// Writes a line for each phase, with the numbers of its steps. A step that cannot be undone always has its own.
+pub(super) fn write_phases(out: &mut String, plan: &Plan, screen: &Screen) {
+    let phases = phases(plan);
+    let numbers = |steps: &Range<usize>| match steps.len() {
+        1 => steps.end.to_string(),
+        _ => format!("{}-{}", steps.start + 1, steps.end),
+    };
+    let width = phases.iter().map(|(steps, _)| numbers(steps).len()).max().unwrap_or_default();
+    for (steps, body) in &phases {
+        let prefix = format!("  {:>width$}  ", numbers(steps));
+        Paragraph { prefix: &prefix, prefix_style: DIM, body, body_style: PLAIN, indent: prefix.len() }.write(out, screen);
+    }
+}
+
+fn phases(plan: &Plan) -> Vec<(Range<usize>, String)> {
+    let core = plan.outage().or_else(|| plan.point_of_no_return().map(|step| step..=step));
+    let part = |index| match &core {
+        Some(steps) if index < *steps.start() => Some(Part::Before),
+        Some(steps) if index > *steps.end() => Some(Part::After),
+        steps => steps.as_ref().map(|_| Part::During),
+    };
+    let steps = plan.steps().enumerate().collect_vec();
+    let mut phases = Vec::new();
+    for steps in steps.chunk_by(|(one, _), (next, _)| part(*one) == part(*next)) {
+        let first = steps[0].0;
+        let is_routine = steps.len() > 1 && steps.iter().all(|(_, step)| !step.undo.is_final());
+        match part(first).and_then(|part| title(plan, part)).filter(|_| is_routine) {
+            Some(title) => phases.push((first..first + steps.len(), title)),
+            None => phases.extend(steps.iter().map(|(at, step)| (*at..at + 1, super::plan::describe(step)))),
+        }
+    }
+    phases
+}
+
+/// What the steps of a part do together; `None` if each of them matters.
+fn title(plan: &Plan, part: Part) -> Option<String> {
+    let has_new_volumes = plan.stage(Stage::Swap).is_some();
+    Some(match (&plan.goal, part) {
+        (
+            Goal::Promote { from: Some(from), failover: false, .. }
+            | Goal::Exchange { primary: from, failover: false, .. },
+            Part::Before,
+        ) => format!("prepare the members, while {from} still serves"),
+        (Goal::Promote { from: Some(_), to, failover: false } | Goal::Exchange { primary: to, failover: false, .. }, Part::After) => {
+            format!("let the other members follow {to}, and finish")
+        }
+        (Goal::Migrate { pod, empty: false, .. }, Part::Before) if has_new_volumes => {
+            format!("create new volumes, and copy the data while {pod} runs")
+        }
+        (Goal::Migrate { pod, empty: false, .. }, Part::During) if has_new_volumes => {
+            format!("stop {pod}, copy the last changes, and start it on the new volumes")
+        }
+        (Goal::Migrate { pod, empty: true, .. }, Part::Before) => format!("prepare new volumes for {pod}"),
+        (Goal::Migrate { pod, .. }, Part::After) if has_new_volumes => format!("let {pod} rejoin, and keep the old volumes"),
+        _ => return None,
+    })
+}
+
+/// Writes what the user accepts with the answer.
+pub(super) fn write_consequences(out: &mut String, plan: &Plan, screen: &Screen) {
+    let mut lines = cost(plan);
+    lines.extend(plan.steps().zip(1..).find_map(|(step, number): (_, usize)| match &step.undo {
+        Undo::PointOfNoReturn { why, .. } => Some(("no undo", format!("after step {number}; {why}"))),
+        Undo::Impossible { why } => Some(("no undo", format!("of step {number}: {why}"))),
+        Undo::Reverse(_) | Undo::NotNeeded { .. } => None,
+    }));
+    lines.extend(plan.accepted.iter().map(ToString::to_string).unique().map(|text| ("risk", text)));
+    lines.extend(plan.confirmations.iter().map(|one| ("confirm", one.statement.clone())));
+    lines.retain(|(_, body)| !body.is_empty());
+    if !lines.is_empty() {
+        out.push('\n');
+    }
+    for (label, body) in &lines {
+        let prefix = format!("  {label:9}");
+        Paragraph { prefix: &prefix, prefix_style: WARNING, body, body_style: HEADLINE, indent: prefix.len() }
+            .write(out, screen);
+    }
+}
+
+/// The summary of a plan, under the labels that its goal gives it.
+fn cost(plan: &Plan) -> Vec<(&'static str, String)> {
+    let summary = plan.summary.clone();
+    let is_switchover = matches!(
+        plan.goal,
+        Goal::Promote { from: Some(_), failover: false, .. }
+            | Goal::Exchange { failover: false, .. }
+            | Goal::StepDown { .. }
+            | Goal::LeadShards { .. }
+    );
+    if let Some((data, clients)) = summary.split_once("; ").filter(|_| is_switchover) {
+        vec![("data", data.to_owned()), ("clients", clients.to_owned())]
+    } else if let Some(step) = event::restoring_step(plan) {
+        vec![("data", summary), ("clients", format!("writes work again after step {}", step + 1))]
+    } else if let Goal::Migrate { empty, .. } = plan.goal {
+        let data = match (empty, plan.stage(Stage::Swap)) {
+            (true, _) => "comes from the other members; no volume is deleted",
+            (false, Some(_)) => "is copied and verified; no volume is deleted",
+            (false, None) => "stays on its volumes",
+        };
+        vec![("data", data.to_owned()), ("clients", summary)]
+    } else {
+        vec![("result", summary)]
+    }
+}
