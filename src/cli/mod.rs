@@ -13,6 +13,7 @@ use crate::cluster::ConnectArgs;
 use crate::commands::complete;
 use crate::commands::completion::{PROGRAM, VARIABLE};
 use crate::commands::namespace_args::NamespaceArgs;
+use crate::commands::records::Records;
 use crate::commands::{Command, Context};
 use crate::failure::{Failure, FailureKind};
 use crate::ui::{ColourChoice, Settings, Ui, Verbosity, start_debug_log};
@@ -93,7 +94,7 @@ pub fn main(args: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
     let Subcommand::Command(command) = cli.command else {
         return finish(ui.print(&help::options(&Cli::command()).to_string()).map(|_| ()).map_err(Failure::from), &ui);
     };
-    let context = Context { connect: cli.connect, namespaces: cli.namespaces, ui, now };
+    let context = Context { connect: cli.connect, namespaces: cli.namespaces, ui, now, records: Records::default() };
     let outcome = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

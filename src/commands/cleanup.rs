@@ -41,7 +41,7 @@ pub struct Args {
     #[command(flatten)]
     engine: EngineArgs,
     #[command(flatten)]
-    change: ChangeArgs,
+    pub(super) change: ChangeArgs,
 }
 
 /// Cleans up after migrations and rebuilds.
@@ -92,7 +92,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         Ok(plan)
     };
     if Box::pin(build_plan()).await?.phases.is_empty() {
-        context.ui.status(&format!("{word} has no old volume and no taint: nothing to do"));
+        context.nothing_to_do(&format!("{word} has no old volume and no taint: nothing to do"));
         return Ok(());
     }
     Box::pin(change.plan_and_run(workload, build_plan)).await

@@ -48,7 +48,7 @@ pub struct Args {
     #[command(flatten)]
     allow: super::AllowArgs,
     #[command(flatten)]
-    plan: PlanArgs,
+    pub(super) plan: PlanArgs,
     #[command(flatten, next_help_heading = "Options of --for-good")]
     copy: CopyArgs,
 }

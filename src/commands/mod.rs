@@ -6,12 +6,14 @@ pub mod complete;
 pub mod completion;
 pub mod drain;
 pub mod engine_args;
+pub mod exec;
 mod journal_args;
 pub mod migrate;
 pub mod namespace_args;
 mod plan_input;
 pub mod promote;
 pub mod rebuild;
+pub mod records;
 pub mod resize;
 pub mod restart;
 pub mod runs;
@@ -38,6 +40,8 @@ pub struct Context {
     pub ui: Ui,
     /// Reads the clock. All times come from here, so tests can set them.
     pub now: fn() -> jiff::Timestamp,
+    /// The result so far, for `-o json`.
+    pub records: records::Records,
 }
 
 /// Accepts the names of the engines.
@@ -92,6 +96,8 @@ pub enum Command {
     Undo(runs::UndoArgs),
     /// List the latest runs of a StatefulSet: user, time, operation and result
     History(runs::HistoryArgs),
+    /// Open the database's own client on the primary, or run a command there
+    Exec(exec::Args),
     /// Print a shell completion script
     Completion(completion::Args),
 }
@@ -102,6 +108,35 @@ impl Command {
     /// # Errors
     /// If the command fails; the failure has the exit code.
     pub async fn run(self, context: &Context) -> Result<(), Failure> {
+        let for_scripts = self.change_args().filter(|args| args.data_format().is_some()).cloned();
+        let result = self.dispatch(context).await;
+        if let Some(args) = for_scripts {
+            context.print_result(result.as_ref().err(), args.is_dry_run());
+        }
+        result
+    }
+
+    fn change_args(&self) -> Option<&change::ChangeArgs> {
+        Some(match self {
+            Self::ScaleDown(args) => &args.plan.change,
+            Self::ScaleUp(args) => &args.plan.change,
+            Self::Promote(args) => &args.plan.change,
+            Self::Migrate(args) => &args.plan.change,
+            Self::Drain(args) => &args.plan.change,
+            Self::Resize(args) => &args.rolling.plan.change,
+            Self::Rebuild(args) => &args.plan.change,
+            Self::Cleanup(args) => &args.change,
+            Self::Restart(args) => &args.args.rolling.plan.change,
+            Self::Rollout(args) => &args.args.rolling.plan.change,
+            Self::Resume(args) => &args.args.change,
+            Self::Undo(args) => &args.args.change,
+            Self::Status(_) | Self::Snapshot(_) | Self::History(_) | Self::Exec(_) | Self::Completion(_) => {
+                return None;
+            }
+        })
+    }
+
+    async fn dispatch(self, context: &Context) -> Result<(), Failure> {
         match self {
             Self::Status(args) => status::run(args, context).await,
             Self::Snapshot(args) => snapshot::run(args, context).await,
@@ -118,6 +153,7 @@ impl Command {
             Self::Resume(args) => Box::pin(runs::resume(args, context)).await,
             Self::Undo(args) => Box::pin(runs::undo(args, context)).await,
             Self::History(args) => runs::list(args, context).await,
+            Self::Exec(args) => Box::pin(exec::run(args, context)).await,
             Self::Completion(args) => completion::run(&args, context),
         }
     }

@@ -66,7 +66,7 @@ pub struct Args {
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     step_timeout: Option<Duration>,
     #[command(flatten)]
-    plan: PlanArgs,
+    pub(super) plan: PlanArgs,
 }
 
 /// The values of `--wait-for-restart`.
@@ -132,7 +132,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         && has_shard_leaders(&command.situation(&snapshot)?)
     {
         if command.lead_shards(&snapshot, to)?.phases.is_empty() {
-            context.ui.status(&format!("{to} is already the primary of its shards: nothing to do"));
+            context.nothing_to_do(&format!("{to} is already the primary of its shards: nothing to do"));
             return Ok(());
         }
         let build_plan = async || command.lead_shards(&input.read(context, &cluster, &criteria).await?, to);
@@ -329,7 +329,7 @@ impl PromoteCommand<'_> {
         let situation = self.situation(snapshot)?;
         if let Some(to) = requested.filter(|to| situation.is_sole_primary(to) || situation.is_leader(to)) {
             let role = if situation.is_primary(to) { "primary" } else { "leader" };
-            ui.status(&format!("{to} is already the {role}: nothing to do"));
+            self.change.context.nothing_to_do(&format!("{to} is already the {role}: nothing to do"));
             return Ok(None);
         }
         if requested.is_none() && situation.is_sharded() {

@@ -29,7 +29,7 @@ pub struct Args {
     #[command(flatten)]
     allow: super::AllowArgs,
     #[command(flatten)]
-    plan: PlanArgs,
+    pub(super) plan: PlanArgs,
 }
 
 /// Rebuilds a member.

@@ -47,7 +47,7 @@ pub struct Args {
     #[command(flatten)]
     allow: super::AllowArgs,
     #[command(flatten)]
-    rolling: RollingArgs,
+    pub(super) rolling: RollingArgs,
 }
 
 const VOLUME_FLAGS: [&str; 4] = ["size", "pvc", "only_pvcs", "restart_after"];

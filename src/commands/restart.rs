@@ -39,7 +39,7 @@ pub struct RestartArgs {
     #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
     names: Vec<String>,
     #[command(flatten)]
-    args: Args,
+    pub(super) args: Args,
 }
 
 /// Arguments of `rollout`.
@@ -67,16 +67,16 @@ pub struct RolloutArgs {
     #[arg(long, value_name = "REVISION")]
     to_revision: Option<String>,
     #[command(flatten)]
-    args: Args,
+    pub(super) args: Args,
 }
 
 /// The flags of both commands.
 #[derive(Clone, Debug, clap::Args)]
-struct Args {
+pub(super) struct Args {
     #[command(flatten)]
     allow: super::AllowArgs,
     #[command(flatten)]
-    rolling: RollingArgs,
+    pub(super) rolling: RollingArgs,
 }
 
 /// The flags of every command that restarts members in the order of roles.

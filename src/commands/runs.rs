@@ -16,7 +16,8 @@ use crate::phrase::{self, kubectl};
 use crate::plan::{Goal, Plan, Run, RunStatus, Sequence, Stage, VolumeChoice, WorkloadRef};
 use crate::ui::{Ui, Written};
 use crate::view::plan::{self, Detail};
-use crate::view::{Layout, Screen, history};
+use crate::view::run_list::RunList;
+use crate::view::{Layout, Screen, history, json};
 
 /// Arguments of `resume` and `undo`.
 #[derive(Clone, Debug, clap::Args)]
@@ -31,7 +32,7 @@ pub struct Args {
     #[arg(long, value_enum, value_name = "old|new|current")]
     volume: Option<VolumeChoice>,
     #[command(flatten)]
-    change: ChangeArgs,
+    pub(super) change: ChangeArgs,
 }
 
 /// Arguments of `resume`.
@@ -49,7 +50,7 @@ pub struct ResumeArgs {
     #[command(flatten)]
     allow: super::AllowArgs,
     #[command(flatten)]
-    args: Args,
+    pub(super) args: Args,
 }
 
 /// Arguments of `undo`.
@@ -70,7 +71,7 @@ pub struct UndoArgs {
     #[command(flatten)]
     allow: super::AllowArgs,
     #[command(flatten)]
-    args: Args,
+    pub(super) args: Args,
 }
 
 /// Arguments of `history`.
@@ -91,8 +92,17 @@ pub struct HistoryArgs {
     /// Show the steps of one run
     #[arg(long, value_name = "ID")]
     run: Option<String>,
+    /// Output format
+    #[arg(long, short, value_enum, value_name = "FORMAT")]
+    output: Option<HistoryFormat>,
     #[command(flatten)]
     journal_args: JournalArgs,
+}
+
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum HistoryFormat {
+    Json,
+    Yaml,
 }
 
 /// Continues an interrupted run.
@@ -227,6 +237,9 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
 /// If they cannot be read.
 pub async fn list(args: HistoryArgs, context: &Context) -> Result<(), Failure> {
     let cluster = Cluster::connect(&context.connect).await?;
+    if let Some(format) = args.output {
+        return print_run_list(&args, format, context, &cluster).await;
+    }
     let screen = context.ui.screen();
     if args.names.is_empty() && args.run.is_none() {
         let workloads = runs_by_workload(args.journal_args.location(), context, &cluster).await?;
@@ -258,11 +271,45 @@ pub async fn list(args: HistoryArgs, context: &Context) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Prints one document, also if there is no run.
+async fn print_run_list(
+    args: &HistoryArgs,
+    format: HistoryFormat,
+    context: &Context,
+    cluster: &Cluster,
+) -> Result<(), Failure> {
+    let mut runs: Vec<StoredRun> = if args.names.is_empty() {
+        let workloads = runs_by_workload(args.journal_args.location(), context, cluster).await?;
+        workloads.into_iter().flat_map(|(_, found)| found.runs).collect()
+    } else {
+        let journals = open_journals(&args.names, &args.journal_args, context, cluster).await?;
+        let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
+        warn_unreadable_journals(&context.ui, found.cluster_unreadable.as_deref());
+        found.runs
+    };
+    if let Some(id) = &args.run {
+        runs.retain(|stored| stored.id == *id);
+        if runs.is_empty() {
+            return Err(Failure::new(FailureKind::Usage, format!("run {id} not found")));
+        }
+    }
+    let list = RunList::new(runs.into_iter().map(|stored| (stored.workload.clone(), history_line(stored))));
+    let text = match format {
+        HistoryFormat::Json => json::document(&list),
+        HistoryFormat::Yaml => json::yaml_document(&list),
+    };
+    let text = text.map_err(|error| Failure::new(FailureKind::Unexpected, error.to_string()))?;
+    let (Written::All | Written::ReaderGone) = context.ui.print(&text)?;
+    Ok(())
+}
+
+fn history_line(StoredRun { id, run, location, .. }: StoredRun) -> history::Line {
+    history::Line { id, run, local: location == JournalLocation::Local }
+}
+
 /// The runs of one StatefulSet as a table.
 fn render_history(found: StoredRuns, screen: &Screen) -> String {
-    let line =
-        |StoredRun { id, run, location, .. }| history::Line { id, run, local: location == JournalLocation::Local };
-    let lines: Vec<_> = found.runs.into_iter().map(line).collect();
+    let lines: Vec<_> = found.runs.into_iter().map(history_line).collect();
     history::history(&lines, Layout::default(), screen)
 }
 

@@ -56,7 +56,7 @@ pub struct Args {
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     step_timeout: Option<Duration>,
     #[command(flatten)]
-    plan: PlanArgs,
+    pub(super) plan: PlanArgs,
 }
 
 /// Parses a number of bytes per second. With 0, no data would ever move.
@@ -77,7 +77,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let criteria = args.plan.engine.criteria(args.max_lag.0);
     let workload = find_workload(name, context, &cluster).await?;
     let Some(to) = desired_replicas(&args, workload.replicas)? else {
-        context.ui.status(&format!("{name} already has {} replicas: nothing to do", workload.replicas));
+        context.nothing_to_do(&format!("{name} already has {} replicas: nothing to do", workload.replicas));
         return Ok(());
     };
     let request = ScaleDown {

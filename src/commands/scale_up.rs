@@ -49,7 +49,7 @@ pub struct Args {
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     step_timeout: Option<Duration>,
     #[command(flatten)]
-    plan: PlanArgs,
+    pub(super) plan: PlanArgs,
 }
 
 /// The most members that one run adds: its journal is limited to 1 MiB.
@@ -72,7 +72,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     match to.checked_sub(from) {
         None => return Err(usage(format!("{to} is less than the current {from} replicas")).hint("use `scale-down`")),
         Some(0) => {
-            context.ui.status(&format!("{name} already has {from} replicas: nothing to do"));
+            context.nothing_to_do(&format!("{name} already has {from} replicas: nothing to do"));
             return Ok(());
         }
         Some(1..=MAX_ADDED) => {}

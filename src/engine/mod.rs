@@ -72,6 +72,8 @@ pub struct Engine {
     pub(crate) read: fn(&Workload, &[&Pod], &[&ProbeOutput]) -> Topology,
     /// Returns the output of the probe with this ID without the free text that `status` would show; `None` if it has none.
     pub(crate) without_free_text: fn(&str, &str) -> Option<String>,
+    /// The command of `exec`; see [`Console`].
+    pub(crate) console: Console,
 
     /// The commands that its steps run.
     pub(crate) operations: Operations,
@@ -87,6 +89,10 @@ pub struct Engine {
     /// How this cluster starts again without its majority; `None` if it needs none, or the plugin cannot do that.
     pub recovery: fn(&Workload, &ProbeAnswers<'_>) -> Option<&'static dyn Recovery>,
 }
+
+/// Builds a command that logs in like the probes, and runs the user's words: a program, or else arguments of the engine's client.
+/// `None` if there is no login to apply.
+pub(crate) type Console = fn(&Workload, &ContainerName, &[&str]) -> Option<Vec<String>>;
 
 /// How far the members are copies of each other.
 pub struct Copies {
@@ -140,6 +146,7 @@ impl Engine {
         role_probes: &[],
         read: |_, pods, _| Topology::unknown(pods.iter().map(|pod| pod.name()), "no engine to query"),
         without_free_text: |_, _| None,
+        console: |_, _, _| None,
         operations: Operations::NONE,
         conditions: &[],
         restart: Restart::PLAIN,

@@ -25,6 +25,11 @@ pub(crate) fn change_argv(script: &str, args: &[&str]) -> Vec<String> {
     argv(&[SET_TMPDIR, CHANGE_PRELUDE, line_functions(script), script], args)
 }
 
+/// Builds the command of `exec`. The user's programs keep their `TMPDIR`: `/dev/shm` is small, and the server uses it.
+pub(crate) fn console_argv(script: &[&str], words: &[&str]) -> Vec<String> {
+    argv(&[&[PROBE_PRELUDE], script].concat(), words)
+}
+
 /// The functions that filter lines, if a script calls one.
 fn line_functions(script: &str) -> &'static str {
     if ["values_of ", "values_after ", "lines_like ", "escaped ", "shorten "].iter().any(|call| script.contains(call)) {

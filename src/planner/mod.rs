@@ -31,6 +31,7 @@ mod resize;
 mod restart;
 mod scale;
 mod scope;
+pub mod session;
 mod situation;
 mod stop;
 mod undo;

@@ -140,6 +140,11 @@ impl Ui {
         !matches!(self.size, Size::None)
     }
 
+    /// Whether standard input and output are both terminals. Otherwise a remote terminal would corrupt the data.
+    pub fn is_interactive(&self) -> bool {
+        self.is_terminal() && io::stdin().is_terminal()
+    }
+
     /// Writes a result to standard output, unchanged.
     pub fn print(&self, result: &str) -> io::Result<Written> {
         let mut out = lock(&self.out);

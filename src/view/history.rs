@@ -83,7 +83,7 @@ fn operation(goal: &Goal) -> String {
 }
 
 /// The user who started a run, without the process ID, which matters only while it runs.
-fn started_by(run: &Run) -> String {
+pub(super) fn started_by(run: &Run) -> String {
     let author = run.opened().map(|entry| entry.author.as_str()).unwrap_or_default();
     author.split(" pid ").next().unwrap_or_default().to_owned()
 }

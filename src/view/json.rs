@@ -19,11 +19,28 @@ struct StatusList<'a> {
     api_version: &'static str,
     kind: &'static str,
     taken_at: String,
-    items: &'a [Report],
+    items: Vec<Item<'a>>,
+}
+
+/// One StatefulSet.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+struct Item<'a> {
+    /// Whether its database passes `--check`. One that was not queried does not.
+    healthy: bool,
+    /// The first reason why it is not healthy.
+    problem: Option<String>,
+    #[serde(flatten)]
+    report: &'a Report,
 }
 
 impl<'a> StatusList<'a> {
-    fn new(items: &'a [Report], taken_at: Timestamp) -> Self {
+    fn new(reports: &'a [Report], taken_at: Timestamp) -> Self {
+        let of_database = |sets: &'a [Report]| {
+            let problem = Report::of_database(sets).doubt();
+            sets.iter().map(move |report| Item { healthy: problem.is_none(), problem: problem.clone(), report })
+        };
+        let items = Report::by_database(reports).flat_map(of_database).collect();
         let taken_at = taken_at.strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
         Self { api_version: API_VERSION, kind: "StatusList", taken_at, items }
     }
@@ -96,15 +113,20 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn the_published_schema_is_that_of_the_output() {
-        let schema =
-            SchemaSettings::draft2020_12().for_serialize().into_generator().into_root_schema_for::<StatusList<'_>>();
+    fn assert_published<T: schemars::JsonSchema>(name: &str) {
+        let schema = SchemaSettings::draft2020_12().for_serialize().into_generator().into_root_schema_for::<T>();
         let (path, schema) =
-            (concat!(env!("CARGO_MANIFEST_DIR"), "/docs/status.schema.json"), document(&schema).unwrap());
+            (format!("{}/docs/{name}.schema.json", env!("CARGO_MANIFEST_DIR")), document(&schema).unwrap());
         if std::env::var_os("UPDATE_SCHEMA").is_some() {
-            std::fs::write(path, &schema).unwrap();
+            std::fs::write(&path, &schema).unwrap();
         }
-        assert!(std::fs::read_to_string(path).unwrap() == schema, "run this test with UPDATE_SCHEMA=1");
+        assert!(std::fs::read_to_string(path).unwrap() == schema, "{name}: run this test with UPDATE_SCHEMA=1");
+    }
+
+    #[test]
+    fn the_published_schemas_are_those_of_the_output() {
+        assert_published::<StatusList<'_>>("status");
+        assert_published::<crate::view::record::Line<'_>>("event");
+        assert_published::<crate::view::run_list::RunList>("history");
     }
 }

@@ -63,7 +63,7 @@ fn invalid_arguments() {
     exit code 2
     --- stderr
     error: invalid value 'xml' for '--output <FORMAT>'
-      [possible values: wide, json, yaml, name]
+      [possible values: wide, json, yaml, name, prometheus]
 
       tip: a similar value exists: 'yaml'
 

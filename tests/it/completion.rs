@@ -70,7 +70,7 @@ fn scripts_are_valid_in_their_shells() {
     }
 }
 
-const ALL: [&str; 18] = [
+const ALL: [&str; 19] = [
     "status",
     "snapshot",
     "scale-down",
@@ -86,6 +86,7 @@ const ALL: [&str; 18] = [
     "resume",
     "undo",
     "history",
+    "exec",
     "completion",
     "options",
     ":4",
@@ -98,7 +99,7 @@ fn commands_flags_and_values_are_completed() {
     assert_completes(&home, &[""], &ALL);
     assert_completes(&home, &["st"], &["status", ":4"]);
     assert_completes(&home, &["completion", "f"], &["fish", ":4"]);
-    assert_completes(&home, &["status", "-o", ""], &["wide", "json", "yaml", "name", ":4"]);
+    assert_completes(&home, &["status", "-o", ""], &["wide", "json", "yaml", "name", "prometheus", ":4"]);
     assert_completes(&home, &["status", "--output=j"], &["--output=json", ":4"]);
     assert_completes(&home, &["status", "--engine", "p"], &["patroni", "postgres", ":4"]);
     assert_completes(&home, &["status", "--no-he"], &["--no-headers", ":4"]);

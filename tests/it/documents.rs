@@ -85,7 +85,9 @@ fn a_statefulset_as_yaml() {
           value: "15.18"
         whenDeleted: Retain
         whenScaled: Retain
+      healthy: true
       orphanedClaims: []
+      problem: null
       rows: []
     kind: StatusList
     takenAt: "1970-01-01T00:00:00Z"

@@ -11,8 +11,7 @@ const NAME: &str = "stateful";
 const HOST: &str = "https://github.com/kubectl-stateful/kubectl-stateful";
 
 /// The programs that the plugin copies to nodes, with the architecture of the nodes.
-const MOVERS: [(&str, &str); 2] =
-    [("stateful-mover-linux-amd64", "amd64"), ("stateful-mover-linux-arm64", "arm64")];
+const MOVERS: [(&str, &str); 2] = [("stateful-mover-linux-amd64", "amd64"), ("stateful-mover-linux-arm64", "arm64")];
 
 fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))

@@ -158,6 +158,9 @@ fn status_is_correct(family: Family, namespace: &Namespace) {
     let screen = namespace.screen(family.set);
     assert!(!screen.contains("not-a-secret"), "{screen}");
     proves(format!("{} {version}: roles and lag are correct", family.engine));
+    assert_eq!(namespace.console(&[family.set, "--", "mysql", "-Ne", "SELECT @@hostname"]), first);
+    assert_eq!(namespace.console(&[family.set, "--replica", "--", "-Ne", "SELECT @@read_only"]), "1");
+    proves("exec logs in to the primary and to a replica");
 
     sessions_are_counted(family, namespace, &first);
     a_stopped_applier_has_lag(family, namespace, &third);

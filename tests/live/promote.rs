@@ -188,6 +188,10 @@ pub(crate) fn a_switchover_there_and_back_loses_no_acknowledged_write() {
     assert_eq!(service_target(&namespace), "db-1");
     assert_manual_endpoints(&namespace, "db-1");
     wait_for_primary(&namespace, "db-1");
+    let query = "SELECT pg_is_in_recovery(), current_setting('statement_timeout')";
+    assert_eq!(namespace.console(&["db", "--", "psql", "-Atc", query]), "f|0");
+    assert_eq!(namespace.console(&["db", "--replica", "--", "-Atc", query]), "t|0");
+    proves("exec follows the roles, and its session has no timeout");
     writer.until_more();
     namespace.changes(&["promote", "db", "--to", "0", "--yes"]);
     wait_for_primary(&namespace, "db-0");

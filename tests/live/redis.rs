@@ -106,6 +106,9 @@ pub(crate) fn switchovers_migration_and_scale_down_of_redis_lose_no_data() {
     let namespace = Namespace::new("redis");
     namespace.start(&workload("redis"), "redis", 3);
     namespace.until("redis", "a master and two replicas", healthy("redis"));
+    assert!(namespace.console(&["redis", "--", "redis-cli", "ROLE"]).starts_with("master"));
+    assert!(namespace.console(&["redis", "--replica", "--", "redis-cli", "ROLE"]).starts_with("slave"));
+    proves("exec logs in to the master and to a replica");
     status_is_correct(&namespace);
     redis_cli(&namespace, "redis-0", "EVAL \"for i=1,10000 do redis.call('SET', 'k' .. i, i) end\" 0");
     a_primary_is_migrated(&namespace, "redis", &|pod| redis_cli(&namespace, pod, "DBSIZE"));

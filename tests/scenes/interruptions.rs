@@ -122,7 +122,7 @@ fn second_ctrl_c_stops_a_run_immediately() {
         running.wait_until("the time is updated", |shown| {
             let events = shown.lines().filter_map(|line| serde_json::from_str::<Value>(&line[line.find('{')?..]).ok());
             let unresponsive = events.filter(|event| event["why"].to_string().contains("does not respond"));
-            unresponsive.filter_map(|event| event["since"].as_u64()).any(|since| since >= 1)
+            unresponsive.filter_map(|event| event["seconds"].as_f64()).any(|seconds| seconds >= 1.0)
         });
         running.send_keys(CTRL_C);
         running.wait_for_text("Ctrl-C again to stop immediately");

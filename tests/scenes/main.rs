@@ -56,6 +56,8 @@ mod changed;
 mod check;
 mod clickhouse;
 mod cockroachdb;
+mod completion;
+mod console;
 mod credentials;
 mod databases;
 mod debug_log;
@@ -90,6 +92,7 @@ mod runs;
 #[path = "../it/support/sample.rs"]
 mod sample;
 mod scale_up;
+mod scripting;
 mod security;
 mod sentinel;
 mod sequences;

@@ -35,6 +35,13 @@ impl Report {
         sets.into_iter().zip(findings).map(report).collect()
     }
 
+    /// Splits reports into those of each database, which are adjacent.
+    pub fn by_database(reports: &[Self]) -> impl Iterator<Item = &[Self]> {
+        reports.chunk_by(|one, other| {
+            one.head.namespace == other.head.namespace && one.head.database_subject() == other.head.database_subject()
+        })
+    }
+
     /// The findings that no other finding explains.
     pub fn causes(&self) -> impl Iterator<Item = &MergedFinding> {
         self.findings.iter().filter(|finding| finding.is_cause())

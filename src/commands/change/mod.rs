@@ -67,8 +67,12 @@ impl ChangeArgs {
     }
 
     /// The format of the output if it is for a program.
-    fn data_format(&self) -> Option<Format> {
+    pub(super) fn data_format(&self) -> Option<Format> {
         self.output.filter(|format| *format != Format::Wide)
+    }
+
+    pub(super) fn is_dry_run(&self) -> bool {
+        self.dry_run.is_some()
     }
 
     /// Whether the plan runs without confirmation (`--yes`, no dry run).
@@ -88,7 +92,7 @@ enum DryRun {
 
 /// Output formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum Format {
+pub(super) enum Format {
     /// Text, with the checks, the timeout and the undo of each step
     Wide,
     /// JSON
@@ -291,6 +295,7 @@ impl Change<'_> {
             Some(Format::Yaml) => json::yaml_document(shown).map_err(unexpected)?,
         };
         let (Written::All | Written::ReaderGone) = self.context.ui.print(&text)?;
+        self.context.records.has_printed_plan.set(true);
         let message = if dry_run == DryRun::Server {
             "dry run: nothing was changed; the API server validated each change against the current state"
         } else {

@@ -45,8 +45,10 @@ impl Change<'_> {
     /// Prints the result of all runs, and what remains for the user to do.
     pub(in crate::commands) fn report_completed(&self, result: &str, notes: &[String]) -> Result<(), Failure> {
         let ui = &self.context.ui;
-        let line = if self.args.data_format().is_some() { r#"{"event":"completed"}"# } else { result };
-        let (Written::All | Written::ReaderGone) = ui.print_wrapped(&format!("{line}\n"))?;
+        self.context.set_result(result, notes);
+        if self.args.data_format().is_none() {
+            let (Written::All | Written::ReaderGone) = ui.print_wrapped(result)?;
+        }
         ui.print_stderr(&view::plan::notes(notes, &ui.stderr_screen()));
         Ok(())
     }

@@ -183,7 +183,7 @@ impl Change<'_> {
     ) -> Result<(), Failure> {
         if undo.phases.is_empty() {
             close(run, JournalEvent::Undone { by: undo.id }, journals).await?;
-            self.context.ui.status(&format!("run {} is ended, and has nothing to undo", run.plan.id));
+            self.context.conclude(&format!("run {} is ended, and has nothing to undo", run.plan.id));
             return Ok(());
         }
         let journal = journals.open(undo.clone(), Some(run)).await.map_err(|error| journal_failure(&error))?;
@@ -222,7 +222,7 @@ impl Change<'_> {
         }
         self.consent(&run.plan, "abandon the remaining steps")?;
         close(run, JournalEvent::Abandoned, journals).await?;
-        ui.status(&format!("run {} is abandoned: its remaining steps will not run", run.plan.id));
+        self.context.conclude(&format!("run {} is abandoned: its remaining steps will not run", run.plan.id));
         if let Goal::Undo { .. } = run.plan.goal {
             let remaining = run.plan.steps().enumerate().filter(|(index, _)| run.progress(*index) != Progress::Done);
             remaining.for_each(|(_, step)| ui.status(&format!("  not done: {}", step.effect)));
@@ -398,7 +398,7 @@ impl Change<'_> {
             "deleted pods are recreated, and no others restart"
         };
         let ends = if self.applies_changes() { "is ended" } else { "would be ended" };
-        ui.status(&format!("run {} {ends}, and has nothing to revert: {state}", run.plan.id));
+        self.context.conclude(&format!("run {} {ends}, and has nothing to revert: {state}", run.plan.id));
         ui.hint("repeat its command to start again");
         back.inspect(|hint| ui.hint(hint));
         Ok(())

@@ -14,7 +14,7 @@ use crate::phrase;
 use crate::plan::{Amount, Effect, Event, Goal, JournalEvent, Plan, Progress as StepProgress, Run, Stage, WorkloadRef};
 use crate::planner::Refusal;
 use crate::ui::{Progress, Written};
-use crate::view::{Screen, event, json, plan, refusal, restart};
+use crate::view::{Screen, event, plan, refusal, restart};
 
 /// Without a terminal, a rolling restart reports only longer waits.
 pub(super) const BRIEF_WAIT: Duration = Duration::from_secs(10);
@@ -56,9 +56,7 @@ impl Change<'_> {
         last_reported: &RefCell<Option<Reported>>,
     ) {
         if self.args.data_format().is_some() {
-            let line = serde_json::to_string(event).expect("events are plain data");
-            // A closed pipe must not stop a run between two steps.
-            let _ = self.context.ui.print(&(json::escaped(&line) + "\n"));
+            self.context.print_event(event, plan);
             return;
         }
 
@@ -92,15 +90,17 @@ impl Change<'_> {
 
     pub(super) fn report_done(&self, run: &Run) -> Result<(), Failure> {
         let plan = &run.plan;
+        if self.args.data_format().is_some() {
+            self.context.print_run(plan, write_pause_duration(run));
+            return Ok(());
+        }
         let deleted = plan.steps().filter_map(|step| step.effect.deleted_storage());
         let deleted: Vec<String> = deleted.map(|(kind, object)| format!("{kind}/{}", object.name)).collect();
         let deleted = if deleted.is_empty() { String::new() } else { format!("; deleted {}", phrase::list(&deleted)) };
-        let text = match self.args.data_format() {
-            Some(_) => "{\"event\":\"finished\"}\n".to_owned(),
-            None if has_one_line(plan) && !matches!(plan.goal, Goal::Undo { .. }) => {
-                format!("{}{}\n", namespace_prefix(plan), restart::result(run, write_pause_duration(run)))
-            }
-            None => format!(
+        let text = if has_one_line(plan) && !matches!(plan.goal, Goal::Undo { .. }) {
+            format!("{}{}\n", namespace_prefix(plan), restart::result(run, write_pause_duration(run)))
+        } else {
+            format!(
                 "statefulset/{} in namespace {}: {} done{}{deleted}\n",
                 plan.workload.name,
                 plan.workload.namespace,
@@ -115,16 +115,14 @@ impl Change<'_> {
                         format!("; {outage} for at most {:.1} s", pause.as_secs_f64())
                     })
                     .unwrap_or_default()
-            ),
+            )
         };
         let (Written::All | Written::ReaderGone) = self.context.ui.print_wrapped(&text)?;
         let ui = &self.context.ui;
-        if self.args.data_format().is_none() {
-            // A rolling restart plans each run anew, so its notes may differ from those that were shown.
-            let notes = if plan.rolling().is_some() { &plan.notes } else { &plan.cleanup_notes };
-            ui.print_stderr(&plan::notes(notes, &ui.stderr_screen()));
-            ui.print_stderr(&plan::ways_back(plan, &ui.stderr_screen()));
-        }
+        // These runs are planned as they go, so their notes may not have been shown.
+        let is_new = plan.rolling().is_some() || matches!(plan.goal, Goal::Undo { .. });
+        ui.print_stderr(&plan::notes(if is_new { &plan.notes } else { &plan.cleanup_notes }, &ui.stderr_screen()));
+        ui.print_stderr(&plan::ways_back(plan, &ui.stderr_screen()));
         Ok(())
     }
 

@@ -57,7 +57,11 @@ impl Rolling<'_> {
         })?;
         let set = self.workload(&snapshot)?;
         if schedule.actions.is_empty() {
-            ui.status(&format!("{}: nothing left to do; {}", set.database_display(), self.state(&snapshot)?));
+            change.context.nothing_to_do(&format!(
+                "{}: nothing left to do; {}",
+                set.database_display(),
+                self.state(&snapshot)?
+            ));
             return Ok(());
         }
         let mut outline = self.outline(&snapshot, &schedule, findings).await?;

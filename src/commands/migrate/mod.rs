@@ -56,7 +56,7 @@ pub struct Args {
     #[command(flatten)]
     allow: super::AllowArgs,
     #[command(flatten)]
-    plan: PlanArgs,
+    pub(super) plan: PlanArgs,
 }
 
 /// The flags for copying volumes.

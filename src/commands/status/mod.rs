@@ -1,5 +1,6 @@
 //! `status`: shows StatefulSets, what is wrong with them, and which pods are safe to stop.
 
+mod stream;
 mod wait;
 
 use std::collections::BTreeSet;
@@ -102,6 +103,8 @@ enum Output {
     Yaml,
     /// Names only
     Name,
+    /// Metrics; implies --probe
+    Prometheus,
 }
 
 /// A size in bytes, shown as it is typed.
@@ -130,6 +133,9 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         return view.show_from_file(path);
     }
     let cluster = Cluster::connect(&context.connect).await?;
+    if view.args.watch && matches!(view.args.output, Some(Output::Json | Output::Yaml | Output::Prometheus)) {
+        return view.stream(&cluster).await;
+    }
     if view.args.watch {
         return view.watch(&cluster).await;
     }
@@ -255,7 +261,12 @@ impl<'a> StatusView<'a> {
 
     /// Whether requests are sent for single pods and nodes. A plain list needs none, however large the cluster is.
     fn reads_details(&self) -> bool {
-        !self.names.is_empty() || self.args.probe || self.args.check || self.args.wait || self.node.is_some()
+        !self.names.is_empty()
+            || self.args.probe
+            || self.args.check
+            || self.args.wait
+            || self.node.is_some()
+            || self.args.output == Some(Output::Prometheus)
     }
 
     fn read_request(&self, cluster: &Cluster) -> ReadRequest {
@@ -365,14 +376,11 @@ impl<'a> StatusView<'a> {
         let text = match self.args.output {
             Some(Output::Json) => json::json(&reports, snapshot.taken_at).map_err(unexpected)?,
             Some(Output::Yaml) => json::yaml(&reports, snapshot.taken_at).map_err(unexpected)?,
+            Some(Output::Prometheus) => view::prometheus::metrics(&reports, snapshot.taken_at),
             Some(Output::Name) => json::names(&reports),
             Some(Output::Wide) | None => {
-                let is_same = |one: &Report, other: &Report| {
-                    one.head.namespace == other.head.namespace
-                        && one.head.database_subject() == other.head.database_subject()
-                };
                 let screens: Vec<String> =
-                    reports.chunk_by(is_same).map(|sets| status::render(sets, layout, screen)).collect();
+                    Report::by_database(&reports).map(|sets| status::render(sets, layout, screen)).collect();
                 screens.join("\n")
             }
         };

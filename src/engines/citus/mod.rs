@@ -140,6 +140,7 @@ pub(super) const ENGINE: Engine = Engine {
         ..Promoter::new(promotion::promotion, 5432)
     }),
     role_probes: &[postgres::PROBE_ID, ID],
+    console: postgres::ENGINE.console,
     operations: operations::OPERATIONS,
     copies: Copies { are_full: false, ..Copies::USUAL },
     fixed_settings: postgres::ENGINE.fixed_settings,

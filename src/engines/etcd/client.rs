@@ -3,7 +3,7 @@
 use super::status::{ListedMember, hex};
 use crate::engine::operation::Parameter::{self, Host, OneOf, Optional, Path, Text, Word};
 use crate::engine::operation::{Definition, operations};
-use crate::engine::script::{change_argv, probe_argv};
+use crate::engine::script::{change_argv, console_argv, probe_argv};
 use crate::engine::{IdLookup, answer};
 use crate::model::{Answer, ContainerName, ContainerSpec, Pod, Probe, ProbeOutput, Workload};
 use crate::plan::Operation;
@@ -62,6 +62,12 @@ pub(super) fn probes(workload: &Workload, container: &ContainerName) -> Vec<Prob
         argv: argv(client(workload, container), &query.args(), |args| probe_argv(PROBE, args)),
     };
     [Query::Status, Query::Members].map(probe).to_vec()
+}
+
+/// The command of `exec`. etcdctl has no prompt, so it needs words; and the usual image has no shell.
+pub(super) fn console(workload: &Workload, container: &ContainerName, words: &[&str]) -> Option<Vec<String>> {
+    let script = [include_str!("../env_or_file.sh"), include_str!("client.sh"), "exec \"$@\""];
+    (!words.is_empty() && client(workload, container) == "script").then(|| console_argv(&script, words))
 }
 
 /// How etcdctl is started.

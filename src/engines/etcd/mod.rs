@@ -46,6 +46,7 @@ pub(super) const ENGINE: Engine = Engine {
     recovery: |_, _| Some(&recovery::Etcd),
     is_verified: true,
     role_probes: &[client::Query::Status.id()],
+    console: client::console,
     quorum_ports: &[2380],
     operations: Operations { id_lookup: client::id_lookup, servers: client::SERVERS, ..client::OPERATIONS },
     addition: AdditionMethod { joining: Joining::Steps(addition::addition), ..AdditionMethod::VERIFIED },

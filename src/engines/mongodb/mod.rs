@@ -17,7 +17,7 @@ use crate::engine::addition::{separate_cluster, unlisted_member};
 use crate::engine::answer::one_line;
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
-use crate::engine::script::single_probe;
+use crate::engine::script::{console_argv, single_probe};
 use crate::engine::sections::Sections;
 use crate::engine::{
     AdditionMethod, Engine, FixedSettings, Joining, LeaderTransfer, Operations, RemovalMethod, Resync, probed,
@@ -40,6 +40,9 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 /// Name of the engine and ID of the probe.
 const ID: &str = "mongodb";
 
+/// The script of `exec`.
+const CONSOLE: &[&str] = &[include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("console.sh")];
+
 /// The entry in `ENGINES`.
 pub(super) const ENGINE: Engine = Engine {
     name: ID,
@@ -54,6 +57,7 @@ pub(super) const ENGINE: Engine = Engine {
     recovery: |_, _| Some(&recovery::ReplicaSet),
     resync: Resync::Verified(addition::rebuild),
     role_probes: &[ID],
+    console: |_, _, words| Some(console_argv(CONSOLE, words)),
     operations: Operations { pipes: operations::PIPES, ..operations::OPERATIONS },
     fixed_settings: FixedSettings { memory: "the WiredTiger cache", cpu: "its thread pools" },
     addition: AdditionMethod {

@@ -28,6 +28,7 @@ mod tests;
 
 use crate::engine::condition::judge;
 use crate::engine::peers::unresponsive_peers;
+use crate::engine::script::console_argv;
 use crate::engine::{
     AdditionMethod, Copies, Engine, FailoverManager, FixedSettings, FollowEmpty, Operations, Promoter, RemovalMethod,
     Restart, Resync,
@@ -35,6 +36,9 @@ use crate::engine::{
 use crate::model::{Pod, ProbeOutput, Topology, Workload};
 use probed_pod::read_pods;
 use server::Server;
+
+/// The script of `exec`.
+const CONSOLE: &[&str] = &[include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("console.sh")];
 
 /// MySQL and Percona Server.
 pub(super) const MYSQL: Engine = Engine {
@@ -66,6 +70,7 @@ pub(super) const MYSQL: Engine = Engine {
     }),
     recovery: recovery::recovery,
     role_probes: &[server::ID],
+    console: |_, _, words| Some(console_argv(CONSOLE, words)),
     without_free_text: |id, text| (id == server::ID).then(|| result_tables::without_error_texts(text)),
     operations: Operations { pipes: operations::PIPES, cleanups: operations::CLEANUPS, ..operations::OPERATIONS },
     copies: Copies { follow_empty: FollowEmpty::FirstPeer, ..Copies::USUAL },

@@ -46,6 +46,7 @@ pub(super) const ENGINE: Engine = Engine {
         ..Promoter::new(promotion::promotion, 5432)
     }),
     role_probes: &[postgres::PROBE_ID],
+    console: postgres::ENGINE.console,
     operations: operations::OPERATIONS,
     fixed_settings: postgres::ENGINE.fixed_settings,
     // Patroni finds its cluster by itself.

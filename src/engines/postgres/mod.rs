@@ -20,6 +20,7 @@ mod tests;
 
 use crate::engine::condition::judge;
 use crate::engine::fingerprint::Recognition;
+use crate::engine::script::console_argv;
 use crate::engine::{
     AdditionMethod, Engine, Evidence, FixedSettings, Joining, Operations, ProbeAnswers, Promoter, RemovalMethod,
     Restart, Resync,
@@ -30,6 +31,9 @@ pub(super) use recognise::container;
 pub(super) use removal::{RemovalCheck, objections, streaming_check};
 pub(super) use server::{ID as PROBE_ID, Server, probe};
 pub(super) use topology::{ProbedPod, ProbedPods, read_pods, topology};
+
+/// The script of `exec`.
+const CONSOLE: &[&str] = &[include_str!("../env_or_file.sh"), include_str!("server.sh"), include_str!("console.sh")];
 
 /// The entry in `ENGINES`.
 pub(super) const ENGINE: Engine = Engine {
@@ -52,6 +56,7 @@ pub(super) const ENGINE: Engine = Engine {
         ..Promoter::new(promotion::promotion, 5432)
     }),
     role_probes: &[PROBE_ID],
+    console: |_, _, words| Some(console_argv(CONSOLE, words)),
     operations: Operations { pipes: operations::PIPES, cleanups: operations::CLEANUPS, ..operations::OPERATIONS },
     fixed_settings: FixedSettings {
         memory: "shared_buffers, work_mem, effective_cache_size",

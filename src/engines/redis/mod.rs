@@ -25,9 +25,13 @@ mod topology;
 mod tests;
 
 use crate::engine::condition::{WithId, judge};
+use crate::engine::script::console_argv;
 use crate::engine::{
     AdditionMethod, Copies, Engine, FixedSettings, FollowEmpty, Operations, Promoter, RemovalMethod, Restart, Resync,
 };
+
+/// The script of `exec`.
+const CONSOLE: &[&str] = &[include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("console.sh")];
 
 /// The entry in `ENGINES`.
 pub(super) const ENGINE: Engine = Engine {
@@ -57,6 +61,7 @@ pub(super) const ENGINE: Engine = Engine {
         ..Promoter::new(promotion::promotion, 6379)
     }),
     role_probes: &[probe::ID],
+    console: |_, _, words| Some(console_argv(CONSOLE, &[&["server"], words].concat())),
     operations: Operations { pipes: operations::PIPES, cleanups: operations::CLEANUPS, ..operations::OPERATIONS },
     copies: Copies { follow_empty: FollowEmpty::Primary, ..Copies::USUAL },
     fixed_settings: FixedSettings { memory: "maxmemory", cpu: "io-threads" },

@@ -258,6 +258,14 @@ impl Namespace {
         )
     }
 
+    /// Returns the output of `exec`, which must succeed.
+    #[track_caller]
+    pub(crate) fn console(&self, arguments: &[&str]) -> String {
+        let mut program = self.program("kubectl-stateful");
+        program.args(["exec", "-n", &self.name]).args(self.probe_timeout).args(arguments);
+        CommandResult::of(&mut program, |_| ()).ok().trim().to_owned()
+    }
+
     /// Returns the report for the database of a StatefulSet.
     #[track_caller]
     pub(crate) fn report(&self, set: &str, flags: &[&str]) -> Value {

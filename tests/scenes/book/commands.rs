@@ -89,6 +89,11 @@ fn every_complete_command_of_the_plugin_runs() {
             let history = scene.run(&["history", "db"]).stdout;
             line = line.replace(RUN_ID, history.split_whitespace().find(|word| super::is_id(word)).unwrap());
         }
+        // A scene has no database clients.
+        if line.contains("stateful exec ") {
+            kubectl_stateful::cli::parser().try_get_matches_from(arguments(&line)).unwrap();
+            continue;
+        }
         if line.contains(" --watch") {
             let arguments = arguments(&line);
             scene.start(&arguments[1..].iter().map(String::as_str).collect::<Vec<_>>()).wait_for_text("3/3 ready");

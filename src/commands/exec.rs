@@ -1,0 +1,94 @@
+//! `exec`: the engine's own client in a member. kubectl provides the terminal: raw mode, resizing, signals and the exit code.
+
+use std::io;
+use std::process::Command;
+
+use super::Context;
+use super::engine_args::EngineArgs;
+use super::namespace_args::parse_single_name;
+use super::plan_input::{PlanInput, find_member};
+use crate::analyze::DEFAULT_MAX_LAG_BYTES;
+use crate::cluster::Cluster;
+use crate::failure::{Failure, FailureKind};
+use crate::model::Role;
+use crate::phrase::kubectl;
+use crate::planner::session::{self, Session};
+
+/// Arguments of `exec`.
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "Examples:
+  # Open psql, mysql or redis-cli on the primary
+  kubectl stateful exec db -n shop
+
+  # Run one query there
+  kubectl stateful exec db -- psql -c 'SELECT now()'
+
+  # Dump from a replica
+  kubectl stateful exec db --replica -- pg_dumpall > db.sql")]
+pub struct Args {
+    /// The database, for its primary; or one of its pods
+    #[arg(value_name = "NAME|POD", required = true, num_args = 1..=2)]
+    names: Vec<String>,
+    /// Program to run instead of the client, or flags for the client
+    #[arg(value_name = "COMMAND", last = true)]
+    command: Vec<String>,
+    /// Use the replica with the least lag
+    #[arg(long)]
+    replica: bool,
+    #[command(flatten)]
+    engine: EngineArgs,
+}
+
+/// Replaces this process with `kubectl exec`.
+///
+/// # Errors
+/// If no member has the role, or kubectl does not start.
+pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
+    let cluster = &Cluster::connect(&context.connect).await?;
+    let (name, named) = match &args.names[..] {
+        [word] => find_member(word, context, cluster).await?,
+        words => (parse_single_name(words)?, None),
+    };
+    if named.is_some() && args.replica {
+        return Err(Failure::new(FailureKind::Usage, "pass either a pod or --replica"));
+    }
+    let input = PlanInput { usage: false, ..args.engine.plan_input(&name) };
+    let criteria = args.engine.criteria(DEFAULT_MAX_LAG_BYTES);
+    let snapshot = input.read(context, cluster, &criteria).await?;
+    let situation = input.any_situation(&snapshot, &criteria)?;
+    let namespace = situation.namespace();
+
+    let choose = if args.replica { session::replica } else { session::primary };
+    let pod = named.map_or_else(|| choose(&situation), Ok).map_err(|why| {
+        let status = kubectl("stateful status {} -n {}", &[&name, namespace]);
+        Failure::new(FailureKind::Refused, why).hint(format!("pass a pod instead; `{status}` lists them"))
+    })?;
+    let Session { role, container, argv: remote } =
+        session::open(&situation, &pod, &args.command).ok_or_else(|| {
+            Failure::new(FailureKind::Usage, format!("no interactive client is known for {}", situation.display()))
+                .hint(format!("pass a program: `{}`", kubectl("stateful exec {} -n {} -- COMMAND", &[&pod, namespace])))
+        })?;
+    let role = role.map_or("role unknown", Role::word);
+    context.ui.status(&format!("{pod} ({role}) in namespace {namespace}, {}", cluster.display()));
+
+    let mut command = Command::new("kubectl");
+    command.args(["exec", "--stdin"]).args(context.ui.is_interactive().then_some("--tty"));
+    command.args(context.connect.kubectl_flags());
+    command.args([format!("--namespace={namespace}"), format!("--container={container}"), format!("pod/{pod}")]);
+    let error = replace_process(command.arg("--").args(remote));
+    Err(Failure::new(FailureKind::Unexpected, format!("cannot start kubectl: {error}")))
+}
+
+#[cfg(unix)]
+fn replace_process(command: &mut Command) -> io::Error {
+    std::os::unix::process::CommandExt::exec(command)
+}
+
+#[cfg(not(unix))]
+#[expect(clippy::exit, reason = "the exit code is that of the user's command")]
+fn replace_process(command: &mut Command) -> io::Error {
+    match command.status() {
+        Ok(status) => std::process::exit(status.code().unwrap_or(1)),
+        Err(error) => error,
+    }
+}

@@ -1,0 +1,111 @@
+//! Prints the lines of a change with `-o json`, and collects the last one. Every way out of a command passes [`Context::print_result`].
+
+use std::cell::{Cell, RefCell};
+use std::time::Duration;
+
+use super::Context;
+use crate::failure::{Failure, FailureKind};
+use crate::model::Objection;
+use crate::plan::{Event, Plan};
+use crate::view::record::{Outcome, Reason, Record, RunDone, Summary};
+use crate::view::{self, Screen};
+
+/// What a command has done so far.
+#[derive(Default)]
+pub struct Records {
+    summary: RefCell<Summary>,
+    /// A dry run prints one document: its plan, or else the result.
+    pub(super) has_printed_plan: Cell<bool>,
+}
+
+impl Context {
+    /// Reports that the cluster already is as requested.
+    pub(super) fn nothing_to_do(&self, message: &str) {
+        self.conclude(message);
+        let mut summary = self.records.summary.borrow_mut();
+        if summary.runs.is_empty() {
+            summary.outcome = Outcome::NothingToDo;
+        }
+    }
+
+    /// Reports the end of a command that has run no step.
+    pub(super) fn conclude(&self, message: &str) {
+        self.ui.status(message);
+        self.set_result(message, &[]);
+    }
+
+    pub(super) fn set_result(&self, text: &str, next: &[String]) {
+        let mut summary = self.records.summary.borrow_mut();
+        text.clone_into(&mut summary.text);
+        summary.next.extend_from_slice(next);
+    }
+
+    pub(super) fn print_event(&self, event: &Event, plan: &Plan) {
+        let runs = &mut self.records.summary.borrow_mut().runs;
+        if !runs.contains(&plan.id.0) {
+            runs.push(plan.id.0.clone());
+        }
+        self.print_record(&Record::of(event, plan));
+    }
+
+    pub(super) fn print_run(&self, plan: &Plan, outage: Option<Duration>) {
+        let done = RunDone::new(plan, outage);
+        self.set_result(&done.text, &plan.cleanup_notes);
+        let mut summary = self.records.summary.borrow_mut();
+        let ways_back = view::plan::ways_back(plan, &Screen::PLAIN);
+        summary.next.extend(ways_back.lines().filter(|line| !line.is_empty()).map(|line| line.trim().to_owned()));
+        if done.primary.is_some() && plan.drain().is_none() {
+            summary.primary.clone_from(&done.primary);
+        }
+        if done.write_pause_seconds > summary.write_pause_seconds {
+            summary.write_pause_seconds = done.write_pause_seconds;
+        }
+        self.print_record(&Record::RunDone(done));
+    }
+
+    pub(super) fn print_result(&self, failure: Option<&Failure>, is_dry_run: bool) {
+        if self.records.has_printed_plan.get() {
+            return;
+        }
+        let mut summary = self.records.summary.take();
+        if let Some(failure) = failure {
+            summary = failed(summary, failure);
+        } else if is_dry_run && summary.outcome == Outcome::Done {
+            summary.outcome = Outcome::DryRun;
+        }
+        for text in summary.next.iter_mut().chain(summary.reasons.iter_mut().filter_map(|one| one.fix.as_mut())) {
+            *text = self.ui.flags().add_to_text(text);
+        }
+        self.print_record(&Record::Result(summary));
+    }
+
+    fn print_record(&self, record: &Record) {
+        // A closed pipe must not stop a run between two steps.
+        let _ = self.ui.print(&record.line((self.now)()));
+    }
+}
+
+fn failed(so_far: Summary, failure: &Failure) -> Summary {
+    let reason = |objection: &Objection| Reason {
+        check: objection.rule,
+        text: objection.measured.clone(),
+        fix: objection.hint.clone(),
+        allow: objection.rule.allow().map(|word| word.to_string()),
+    };
+    Summary {
+        outcome: match failure.kind {
+            FailureKind::Refused => Outcome::Refused,
+            FailureKind::Stopped => Outcome::Stopped,
+            FailureKind::Locked => Outcome::Locked,
+            FailureKind::Interrupted => Outcome::Interrupted,
+            FailureKind::Unexpected | FailureKind::Usage | FailureKind::Unreachable | FailureKind::Findings => {
+                Outcome::Error
+            }
+        },
+        exit_code: failure.kind.exit_code(),
+        text: failure.message.clone(),
+        reasons: failure.objections.iter().map(reason).collect(),
+        next: failure.hints.clone(),
+        ..so_far
+    }
+}

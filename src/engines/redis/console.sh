@@ -1,0 +1,10 @@
+# Runs the client, or another program with the password in its environment. $1 was for client.sh.
+shift
+case ${1--} in
+  -*) ;;
+  redis-cli | valkey-cli) shift ;;
+  *) exec "$@" ;;
+esac
+# The client replaces this shell, so that it alone receives Ctrl-C.
+with_timeout='exec'
+cli "$@"
