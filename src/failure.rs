@@ -153,7 +153,7 @@ impl From<ArchiveError> for Failure {
             | ArchiveError::Duplicate { .. } => Self::new(FailureKind::Unreachable, message),
             ArchiveError::Malformed { .. } | ArchiveError::NoStatefulSets { .. } => {
                 Self::new(FailureKind::Unreachable, message).hint(
-                    "create a valid file with `kubectl stateful snapshot -A > dump.json`, \
+                    "create a valid file with `kubectl stateful report -A > dump.json`, \
                      or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`",
                 )
             }

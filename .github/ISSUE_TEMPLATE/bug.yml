@@ -21,7 +21,7 @@ body:
     attributes:
       label: Snapshot
       description: >
-        Attach the file from `kubectl stateful snapshot NAME -n NAMESPACE > snapshot.json`. It lets us see the same screen. It has no
+        Attach the file from `kubectl stateful report NAME -n NAMESPACE > report.json`. It lets us see the same screen. It has no
         Secrets, but it has the names of your objects and nodes: read it first.
     validations:
       required: true

@@ -13,5 +13,5 @@ body:
     attributes:
       label: Snapshot
       description: >
-        For an engine, a chart or an operator, attach the file from `kubectl stateful snapshot NAME -n NAMESPACE > snapshot.json` of a
+        For an engine, a chart or an operator, attach the file from `kubectl stateful report NAME -n NAMESPACE > report.json` of a
         healthy installation. It has no Secrets, but it has the names of your objects and nodes: read it first.

@@ -72,7 +72,7 @@ pub enum ArchiveError {
     },
     /// It has different versions of a StatefulSet.
     #[error(
-        "{path} contains statefulset/{name} of namespace {namespace} from different times; read one snapshot at a time"
+        "{path} contains statefulset/{name} of namespace {namespace} from different times; read one dump at a time"
     )]
     Duplicate {
         /// The file or directory.

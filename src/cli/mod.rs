@@ -1,6 +1,7 @@
 //! Parses the command line and runs the command.
 
 mod help;
+mod words;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -22,7 +23,7 @@ use crate::view::CommandFlags;
 /// The program that kubectl runs to complete the words of this plugin.
 const COMPLETER: &str = "kubectl_complete-stateful";
 
-/// Inspect, scale down, switch over and migrate StatefulSets without losing data
+/// Switch over, restart, move and resize databases on plain StatefulSets
 #[derive(Debug, Parser)]
 #[command(name = PROGRAM, bin_name = "kubectl stateful", version, max_term_width = 100, propagate_version = false,
           disable_help_subcommand = true, after_help = "Examples:
@@ -80,7 +81,13 @@ pub fn main(args: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
         typed.pop();
         CompleteEnv::with_factory(|| complete::add_name_completers(Cli::command(), &typed)).var(VARIABLE).complete();
     }
-    let cli = match parser().try_get_matches_from(args).and_then(|matches| Cli::from_arg_matches(&matches)) {
+    let parser = if args.contains(&"-h".into()) { help::shorten(parser()) } else { parser() };
+    let args = words::translate(&parser, args);
+    let cli = match parser
+        .try_get_matches_from(args)
+        .map_err(words::with_tip)
+        .and_then(|matches| Cli::from_arg_matches(&matches))
+    {
         Ok(cli) => cli,
         Err(error) => {
             // Help goes to stdout and is a success, usage errors go to stderr. A closed pipe is not an error.

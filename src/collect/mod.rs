@@ -101,7 +101,7 @@ pub struct Collected {
 pub enum Keep {
     /// No: only the model is kept, which is fast and small.
     Nothing,
-    /// Yes, for the command `snapshot`.
+    /// Yes, for the command `report`.
     Objects,
 }
 
@@ -420,7 +420,7 @@ pub fn not_found_message(missing: &WorkloadName, scope: &Scope, existing: &[Stri
         Scope::One(namespace) => format!("in namespace {namespace}"),
     };
     let others = match existing {
-        [] => "; there are no StatefulSets".to_owned(),
+        [] => String::new(),
         [first @ .., last] if first.len() < 6 => {
             let first = first.iter().map(|name| name.clone() + ", ");
             format!("; existing: {}{last}", first.collect::<String>())

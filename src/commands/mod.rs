@@ -9,17 +9,18 @@ pub mod engine_args;
 pub mod exec;
 mod journal_args;
 pub mod migrate;
+mod names;
 pub mod namespace_args;
 mod plan_input;
 pub mod promote;
 pub mod rebuild;
 pub mod records;
+pub mod report;
 pub mod resize;
 pub mod restart;
 pub mod runs;
 pub mod scale_down;
 pub mod scale_up;
-pub mod snapshot;
 pub mod status;
 
 use clap::Subcommand;
@@ -66,37 +67,39 @@ impl AllowArgs {
 /// The subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Show the pods, PVCs, nodes, roles and lag of StatefulSets, and what is wrong with them
+    /// Show the members, what is wrong, and what to type
+    #[command(aliases = ["list", "get", "describe"])]
     Status(status::Args),
-    /// Save everything that `status` reads, without secrets, to inspect it elsewhere
-    Snapshot(snapshot::Args),
-    /// Scale down a StatefulSet without losing data: each member is drained before it is removed
+    /// Save what `status` reads, without secrets, for a ticket
+    Report(report::Args),
+    /// Remove members without losing data, each drained first
     ScaleDown(scale_down::Args),
-    /// Scale up a StatefulSet: each member is added to the cluster, and is in sync before the next
+    /// Add members, each in sync before the next
     ScaleUp(scale_up::Args),
-    /// Promote another member to primary: a switchover without data loss, or a failover
+    /// Change the primary: a switchover without loss, or a failover
+    #[command(aliases = ["switchover", "failover"])]
     Promote(promote::Args),
-    /// Move members with their data to another node, StorageClass or size, with seconds of downtime
+    /// Move members with their data to another node, class or size
     Migrate(migrate::Args),
-    /// Prepare a node for a reboot or its removal: primaries switch over, members stop or move
+    /// Prepare a node for a reboot or its removal
     Drain(drain::Args),
-    /// Expand the volumes and their template, or change CPU and memory, without a restart
+    /// Expand the volumes, or change CPU and memory, without a restart
     Resize(resize::Args),
-    /// Give a broken member new volumes, and resync it from the other members
+    /// Give a broken member new volumes, filled from the others
     Rebuild(rebuild::Args),
-    /// Delete the old volumes that `migrate` and `rebuild` have kept, and remove their taints
+    /// Delete the old volumes that `migrate` and `rebuild` have kept
     Cleanup(cleanup::Args),
-    /// Restart the members one at a time: replicas first, the primary after a switchover
+    /// Restart one member at a time, the primary after a switchover
     Restart(restart::RestartArgs),
-    /// Apply a changed pod template in the order of roles, or free a stuck rollout
+    /// Apply a changed template by roles, or free a stuck rollout
     Rollout(restart::RolloutArgs),
     /// Continue an interrupted run
     Resume(runs::ResumeArgs),
     /// Undo the changes of a run
     Undo(runs::UndoArgs),
-    /// List the latest runs of a StatefulSet: user, time, operation and result
+    /// List who has changed what, and with which result
     History(runs::HistoryArgs),
-    /// Open the database's own client on the primary, or run a command there
+    /// Open the database's client on the primary, or run a command there
     Exec(exec::Args),
     /// Print a shell completion script
     Completion(completion::Args),
@@ -130,7 +133,7 @@ impl Command {
             Self::Rollout(args) => &args.args.rolling.plan.change,
             Self::Resume(args) => &args.args.change,
             Self::Undo(args) => &args.args.change,
-            Self::Status(_) | Self::Snapshot(_) | Self::History(_) | Self::Exec(_) | Self::Completion(_) => {
+            Self::Status(_) | Self::Report(_) | Self::History(_) | Self::Exec(_) | Self::Completion(_) => {
                 return None;
             }
         })
@@ -139,7 +142,7 @@ impl Command {
     async fn dispatch(self, context: &Context) -> Result<(), Failure> {
         match self {
             Self::Status(args) => status::run(args, context).await,
-            Self::Snapshot(args) => snapshot::run(args, context).await,
+            Self::Report(args) => report::run(args, context).await,
             Self::ScaleDown(args) => Box::pin(scale_down::run(args, context)).await,
             Self::ScaleUp(args) => Box::pin(scale_up::run(args, context)).await,
             Self::Promote(args) => Box::pin(promote::run(args, context)).await,

@@ -12,7 +12,7 @@ pub struct NamespaceArgs {
     /// Namespace of the StatefulSets [default: the namespace of the current context]
     #[arg(long, short, global = true, value_name = "NAME", conflicts_with = "all_namespaces", value_parser = parse_namespace)]
     pub namespace: Option<String>,
-    /// Select all namespaces (`status`, `snapshot` and `drain` only)
+    /// Select all namespaces (`status`, `report` and `drain` only)
     #[arg(long, short = 'A', global = true)]
     pub all_namespaces: bool,
     /// Keep journals and locks in this namespace, which the owners of the StatefulSets cannot write; all users must pass the same one
@@ -96,7 +96,9 @@ pub(super) fn parse_single_name(args: &[String]) -> Result<WorkloadName, Failure
 fn parse_name(word: &str) -> Result<WorkloadName, Failure> {
     let name = match word.split_once('/') {
         None => word,
-        Some((kind, name)) if kind == "database" || KINDS.contains(&kind.to_lowercase().as_str()) => name,
+        Some((kind, name)) if ["database", "pod"].contains(&kind) || KINDS.contains(&kind.to_lowercase().as_str()) => {
+            name
+        }
         Some((kind, name)) => {
             return Err(Failure::new(FailureKind::Usage, format!("{kind}/{name} is not a StatefulSet"))
                 .hint("pass a StatefulSet: NAME, sts/NAME or statefulset/NAME"));

@@ -7,9 +7,9 @@ use super::Context;
 use super::change::{Change, ChangeArgs, RBAC_HINT};
 use super::engine_args::EngineArgs;
 use super::journal_args::resume_hint;
-use super::namespace_args::parse_single_name;
+use super::names::{find_one, look_elsewhere};
 use crate::analyze::Criteria;
-use crate::cluster::{Cluster, Scope};
+use crate::cluster::{Cluster, ClusterError, Scope};
 use crate::collect::{
     Collected, Keep, Probing, ReadRequest, probe_members, read_cluster, read_part, read_statefulsets,
 };
@@ -100,7 +100,12 @@ impl PlanInput {
         let progress = context.ui.progress("reading objects from the API server");
         let report_progress = |message: &str| progress.set(message);
         let now = (context.now)();
-        let mut collected = read_cluster(cluster, &request, Keep::Nothing, now, &report_progress).await?;
+        let mut collected = match read_cluster(cluster, &request, Keep::Nothing, now, &report_progress).await {
+            Err(missing @ ClusterError::NotFound(_)) if self.namespace.is_none() => {
+                return Err(look_elsewhere(missing.into(), &self.name, context, cluster).await);
+            }
+            collected => collected?,
+        };
         probe_members(cluster, &request, &mut collected, &report_progress).await;
         drop(progress);
         if collected.snapshot.probes.iter().any(|probe| probe.obstacle == Some(Obstacle::Forbidden)) {
@@ -230,7 +235,10 @@ pub(super) async fn find_database(
         return Ok(snapshot.workloads);
     }
     let deleted = context.deleted_by_runs(cluster, &scope).await;
-    Err(deleted.iter().find(|set| set.name == *name).map_or_else(|| not_found(name, &scope), no_controller))
+    Err(match deleted.iter().find(|set| set.name == *name) {
+        Some(set) => no_controller(set),
+        None => look_elsewhere(not_found(name, &scope), name, context, cluster).await,
+    })
 }
 
 /// The failure for a StatefulSet that a run has deleted, and has not created again.
@@ -259,14 +267,11 @@ pub(super) async fn find_member(
 ) -> Result<(WorkloadName, Option<PodName>), Failure> {
     let sets = read_statefulsets(cluster, &context.one_namespace(cluster)?).await?.workloads;
     let pod = word.strip_prefix("pod/").unwrap_or(word);
-    let owner = sets.iter().find(|set| set.ordinal_of(pod).is_some_and(|ordinal| set.ordinals().contains(&ordinal)));
+    let owner = sets.iter().find(|set| set.has_member(pod));
     match (owner, sets.iter().any(|set| set.is_called(&word.into()))) {
         (Some(_), true) => Err(Failure::new(FailureKind::Usage, format!("{word} is both a pod and a StatefulSet"))
             .hint(format!("pass pod/{word} or sts/{word}"))),
         (Some(set), false) => Ok((set.name(), Some(pod.into()))),
-        (None, _) if pod != word => {
-            Err(Failure::new(FailureKind::Usage, format!("{word} is not a pod of a StatefulSet")))
-        }
-        (None, _) => Ok((parse_single_name(&[word.to_owned()])?, None)),
+        (None, _) => find_one(&[word.to_owned()], context, cluster).await,
     }
 }

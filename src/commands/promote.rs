@@ -6,7 +6,8 @@ use std::time::Duration;
 use super::Context;
 use super::change::{Change, accept, not_confirmed, run_id};
 use super::journal_args::journal_failure;
-use super::namespace_args::parse_single_name;
+use super::names::find_one;
+use super::namespace_args::KINDS;
 use super::plan_input::{PlanArgs, PlanInput, to_timeout};
 use super::status::Size;
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
@@ -15,7 +16,7 @@ use crate::engine::{AcceptedLoss, SwitchoverPath};
 use crate::execute::effects::network_policies;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{Journals, StoredRuns};
-use crate::model::{NodeName, Objection, PodName, Snapshot, Workload, parse_ordinal};
+use crate::model::{NodeName, Objection, PodName, Snapshot, Workload, WorkloadName, parse_ordinal};
 use crate::phrase::kubectl;
 use crate::plan::{Effect, Goal, Plan, Step, Timeout, WorkloadRef};
 use crate::planner::{
@@ -27,7 +28,7 @@ use crate::{collect, view};
 /// Arguments of `promote`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:
-  # Show the candidates and the plan of a switchover, ask for confirmation, run it
+  # Show the candidates and the plan of a switchover, ask, and run it
   kubectl stateful promote db -n shop
 
   # Show the plan for promoting db-1
@@ -36,7 +37,7 @@ use crate::{collect, view};
   # Replace a primary that does not respond; shows the data loss first
   kubectl stateful promote db --failover")]
 pub struct Args {
-    /// The StatefulSet: NAME, sts/NAME or statefulset/NAME
+    /// The StatefulSet or its Helm release, the pod to promote, or both
     #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
     names: Vec<String>,
     /// Member to promote: name of its pod, or its ordinal; naming a primary keeps it, and makes all other members its replicas [default: the best candidate]
@@ -91,9 +92,9 @@ fn parse_accepted_loss(text: &str) -> Result<AcceptedLoss, String> {
 ///
 /// # Errors
 /// If the promotion is refused, stops or fails.
-pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
-    let name = &parse_single_name(&args.names)?;
+pub async fn run(mut args: Args, context: &Context) -> Result<(), Failure> {
     let cluster = Cluster::connect(&context.connect).await?;
+    let name = &args.find_database(context, &cluster).await?;
     let mut change = args.plan.change(context, &cluster);
     let input = args.plan.engine.plan_input(name);
     if args.failover {
@@ -155,6 +156,16 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
 }
 
 impl Args {
+    /// Finds the database. The member in `promote db-2` and `promote db db-2` becomes the value of `--to`.
+    async fn find_database(&mut self, context: &Context, cluster: &Cluster) -> Result<WorkloadName, Failure> {
+        if self.names.len() == 2 && !KINDS.contains(&self.names[0].as_str()) && self.to.is_none() {
+            self.to = self.names.pop();
+        }
+        let (name, member) = find_one(&self.names, context, cluster).await?;
+        self.to = self.to.take().or(member.map(|pod| pod.0));
+        Ok(name)
+    }
+
     /// The request, as far as the options alone determine it.
     fn request(&self) -> Promote {
         let is_unattended = self.plan.change.skips_confirmation();

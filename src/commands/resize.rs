@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Context;
 use super::change::run_id;
-use super::namespace_args::parse_single_name;
+use super::names::find_one;
 use super::plan_input::{find_workload, to_timeout};
 use super::restart::RollingArgs;
 use crate::cluster::{Cluster, parse_duration};
@@ -27,7 +27,7 @@ use crate::planner::{ContainerResize, resize_containers};
   # Change CPU and memory without a restart
   kubectl stateful resize db --cpu 4 --memory 16Gi")]
 pub struct Args {
-    /// The StatefulSet: NAME, sts/NAME or statefulset/NAME
+    /// The StatefulSet, its Helm release, or any of its pods
     #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
     names: Vec<String>,
     /// New size of the volumes, for example 200Gi
@@ -114,8 +114,8 @@ fn parse_amounts(text: &str, minimum: f64) -> Result<Amounts, &'static str> {
 /// # Errors
 /// If the resize is refused, stops or fails.
 pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
-    let name = &parse_single_name(&args.names)?;
     let cluster = &Cluster::connect(&context.connect).await?;
+    let (name, _) = &find_one(&args.names, context, cluster).await?;
     let workload = find_workload(name, context, cluster).await?;
     if args.size.is_some() {
         let restart_after = args.restart_after.map_or(StorageChange::RESTART_AFTER, to_timeout);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::Context;
 use super::change::{Change, Rolling};
+use super::names::find_one;
 use super::namespace_args::parse_single_name;
 use super::plan_input::{PlanArgs, PlanInput, find_database, find_member, to_timeout};
 use super::status::Size;
@@ -54,7 +55,7 @@ pub struct RestartArgs {
   # Go back to revision 1
   kubectl stateful rollout db --to-revision 1")]
 pub struct RolloutArgs {
-    /// The StatefulSet: NAME, sts/NAME or statefulset/NAME
+    /// The StatefulSet, its Helm release, or any of its pods
     #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
     names: Vec<String>,
     /// Only set the update strategy to OnDelete; the next `rollout` restores it
@@ -118,8 +119,8 @@ pub async fn restart(args: RestartArgs, context: &Context) -> Result<(), Failure
 /// # Errors
 /// If the rollout is refused, stops or fails.
 pub async fn rollout(args: RolloutArgs, context: &Context) -> Result<(), Failure> {
-    let name = &parse_single_name(&args.names)?;
     let cluster = Cluster::connect(&context.connect).await?;
+    let (name, _) = &find_one(&args.names, context, &cluster).await?;
     let kind = if args.hold || args.canary { RestartKind::Canary } else { RestartKind::Rollout };
     let select = |situation: &Situation<'_>, revisions: &Revisions| {
         let revert = args.to_revision.as_deref().map(|word| find_revision(revisions, name, word)).transpose()?;

@@ -4,7 +4,7 @@ use super::Context;
 use super::change::{Change, ChangeArgs};
 use super::journal_args::{JournalArgs, journal_failure, resume_hint, warn_unreadable_journals};
 use super::migrate::Migrations;
-use super::namespace_args::parse_names;
+use super::names::find_all;
 use super::plan_input::{find_database, find_workload};
 use crate::cluster::{Cluster, Scope};
 use crate::collect::read_statefulsets;
@@ -44,7 +44,7 @@ pub struct Args {
   # Show the remaining steps only
   kubectl stateful resume db --dry-run
 
-  # Continue a run whose process has died, without waiting for its lock to expire
+  # Continue a run whose process has died, before its lock expires
   kubectl stateful resume db --take-over")]
 pub struct ResumeArgs {
     #[command(flatten)]
@@ -320,7 +320,7 @@ async fn open_journals<'c>(
     context: &Context,
     cluster: &'c Cluster,
 ) -> Result<Journals<'c>, Failure> {
-    let names = parse_names(args)?;
+    let names = find_all(args, context, cluster).await?;
     let sets = match names.as_slice() {
         [name] => match find_database(name, context, cluster).await {
             Ok(sets) => sets.iter().map(WorkloadRef::of).collect(),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Context;
 use super::change::{Change, run_id};
-use super::namespace_args::parse_single_name;
+use super::names::find_one;
 use super::plan_input::{PlanArgs, PlanInput, find_workload, to_timeout};
 use super::status::Size;
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
@@ -26,7 +26,7 @@ use crate::planner::{ScaleDown, scale_down};
   # Also delete the PVCs of the removed pods
   kubectl stateful scale-down db --replicas 2 --delete-pvcs")]
 pub struct Args {
-    /// The StatefulSet: NAME, sts/NAME or statefulset/NAME
+    /// The StatefulSet, its Helm release, or any of its pods
     #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
     names: Vec<String>,
     /// New number of replicas
@@ -70,8 +70,8 @@ fn parse_rate(text: &str) -> Result<u64, String> {
 /// # Errors
 /// If the operation is refused, stops or fails.
 pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
-    let name = &parse_single_name(&args.names)?;
     let cluster = Cluster::connect(&context.connect).await?;
+    let (name, _) = &find_one(&args.names, context, &cluster).await?;
     let change = args.plan.change(context, &cluster);
     let input = args.plan.engine.plan_input(name);
     let criteria = args.plan.engine.criteria(args.max_lag.0);

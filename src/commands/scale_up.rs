@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Context;
 use super::change::run_id;
-use super::namespace_args::parse_single_name;
+use super::names::find_one;
 use super::plan_input::{PlanArgs, find_workload, to_timeout};
 use super::status::Size;
 use crate::analyze::DEFAULT_MAX_LAG_BYTES;
@@ -28,7 +28,7 @@ use crate::planner::{ScaleUp, scale_up, unverified_objection};
   # Start the new member empty, although its ordinal has an orphaned PVC
   kubectl stateful scale-up db --by 1 --delete-pvcs")]
 pub struct Args {
-    /// The StatefulSet: NAME, sts/NAME or statefulset/NAME
+    /// The StatefulSet, its Helm release, or any of its pods
     #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
     names: Vec<String>,
     /// New number of replicas
@@ -60,8 +60,8 @@ const MAX_ADDED: u32 = 50;
 /// # Errors
 /// If the operation is refused, stops or fails.
 pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
-    let name = &parse_single_name(&args.names)?;
     let cluster = Cluster::connect(&context.connect).await?;
+    let (name, _) = &find_one(&args.names, context, &cluster).await?;
     let change = args.plan.change(context, &cluster);
     let input = args.plan.engine.plan_input(name);
     let criteria = args.plan.engine.criteria(args.max_lag.0);

@@ -127,6 +127,17 @@ impl Workload {
         self.meta.name == name.0 || self.database_name() == name.0
     }
 
+    /// Whether it should have a pod of this name.
+    pub fn has_member(&self, pod: &str) -> bool {
+        self.ordinal_of(pod).is_some_and(|ordinal| self.ordinals().contains(&ordinal))
+    }
+
+    /// Its Helm release. `helm template`, as in Argo CD, leaves only the labels.
+    pub fn release(&self) -> Option<&str> {
+        let label = || ["app.kubernetes.io/instance", "release"].iter().find_map(|key| self.template.labels.get(*key));
+        self.meta.annotations.get("meta.helm.sh/release-name").or_else(label).map(String::as_str)
+    }
+
     pub fn name(&self) -> WorkloadName {
         WorkloadName(self.meta.name.clone())
     }

@@ -76,8 +76,7 @@ fn visible_lines(screen: &str, columns: usize, rows: usize) -> (Vec<&str>, usize
     let max_width = rows.saturating_sub(1).max(1);
     let mut used = 0;
     for (at, line) in lines.iter().enumerate() {
-        let width = text::width(&anstream::adapter::strip_str(line).to_string());
-        used += width.div_ceil(columns.max(1)).max(1);
+        used += text::rows(line, columns);
         if used > max_width {
             return (lines[..at].to_vec(), lines.len() - at);
         }

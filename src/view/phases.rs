@@ -27,7 +27,8 @@ pub(super) fn write_phases(out: &mut String, plan: &Plan, screen: &Screen) {
     let width = phases.iter().map(|(steps, _)| numbers(steps).len()).max().unwrap_or_default();
     for (steps, body) in &phases {
         let prefix = format!("  {:>width$}  ", numbers(steps));
-        Paragraph { prefix: &prefix, prefix_style: DIM, body, body_style: PLAIN, indent: prefix.len() }.write(out, screen);
+        Paragraph { prefix: &prefix, prefix_style: DIM, body, body_style: PLAIN, indent: prefix.len() }
+            .write(out, screen);
     }
 }
 
@@ -60,7 +61,10 @@ fn title(plan: &Plan, part: Part) -> Option<String> {
             | Goal::Exchange { primary: from, failover: false, .. },
             Part::Before,
         ) => format!("prepare the members, while {from} still serves"),
-        (Goal::Promote { from: Some(_), to, failover: false } | Goal::Exchange { primary: to, failover: false, .. }, Part::After) => {
+        (
+            Goal::Promote { from: Some(_), to, failover: false } | Goal::Exchange { primary: to, failover: false, .. },
+            Part::After,
+        ) => {
             format!("let the other members follow {to}, and finish")
         }
         (Goal::Migrate { pod, empty: false, .. }, Part::Before) if has_new_volumes => {
@@ -70,7 +74,9 @@ fn title(plan: &Plan, part: Part) -> Option<String> {
             format!("stop {pod}, copy the last changes, and start it on the new volumes")
         }
         (Goal::Migrate { pod, empty: true, .. }, Part::Before) => format!("prepare new volumes for {pod}"),
-        (Goal::Migrate { pod, .. }, Part::After) if has_new_volumes => format!("let {pod} rejoin, and keep the old volumes"),
+        (Goal::Migrate { pod, .. }, Part::After) if has_new_volumes => {
+            format!("let {pod} rejoin, and keep the old volumes")
+        }
         _ => return None,
     })
 }

@@ -2,10 +2,10 @@
 
 use itertools::Itertools;
 
-use super::{Screen, phases};
 use super::difference::{ChangeKind, differences};
 use super::paragraph::Paragraph;
 use super::style::{BAD, DIM, GOOD, HEADLINE, PLAIN, WARNING};
+use super::{Screen, phases};
 use crate::model::{Command, Request};
 use crate::phrase;
 use crate::plan::{AbsentMember, Effect, Goal, Plan, Progress, Run, RunStatus, Step, Undo, When};

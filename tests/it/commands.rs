@@ -17,7 +17,7 @@ fn help_shows_the_command_as_kubectl_stateful() {
         &["-h"],
         &["status", "--help"],
         &["status", "-h"],
-        &["snapshot", "--help"],
+        &["report", "--help"],
         &["completion", "--help"],
     ] {
         let outcome = Home::new().run(args);
@@ -124,7 +124,7 @@ fn invalid_names() {
     error: `sts/` is not a valid name of a StatefulSet
     hint: valid names have only lower-case letters, digits, dashes and dots; `kubectl stateful status` lists them
     ");
-    assert_snapshot!(output_of(&["snapshot", "pod/db-0"]), @"
+    assert_snapshot!(output_of(&["report", "pod/db-0"]), @"
     exit code 2
     --- stderr
     error: pod/db-0 is not a StatefulSet
@@ -136,7 +136,7 @@ fn invalid_names() {
     error: a StatefulSet cannot be selected by name across all namespaces
     hint: pass its namespace with -n, or omit the name
     ");
-    assert_snapshot!(output_of(&["snapshot", "db", "-A"]), @"
+    assert_snapshot!(output_of(&["report", "db", "-A"]), @"
     exit code 2
     --- stderr
     error: a StatefulSet cannot be selected by name across all namespaces

@@ -118,7 +118,7 @@ fn names_come_from_the_cluster() {
     assert_completes(&home, &["status", "sts/"], &["sts/cache", "sts/db", ":4"]);
     assert_completes(&home, &["status", "statefulset/d"], &["statefulset/db", ":4"]);
     assert_completes(&home, &["status", "deploy/"], &[":4"]);
-    assert_completes(&home, &["snapshot", ""], &["cache", "db", ":4"]);
+    assert_completes(&home, &["report", ""], &["cache", "db", ":4"]);
     assert_completes(&home, &["status", "-n", ""], &["bank", "shop", ":4"]);
     assert_completes(&home, &["status", "--namespace=b"], &["--namespace=bank", ":4"]);
     assert_completes(&home, &["-n", "b"], &["bank", ":4"]);
@@ -195,7 +195,7 @@ fn the_shell_completes_files_only_for_flags_that_take_a_path() {
         &["status", "--from", ""][..],
         &["status", "--from", "du"],
         &["status", "--from="],
-        &["snapshot", "--file", "d"],
+        &["report", "--file", "d"],
         &["status", "--kubeconfig", ""],
         &["--kubeconfig="],
         &["status", "--certificate-authority", ""],

@@ -37,7 +37,7 @@ fn two_snapshots_of_one_statefulset_are_not_mixed() {
     assert_snapshot!(home.run(&["status", "--from", "dumps"]).screen(), @"
     exit code 7
     --- stderr
-    error: dumps contains statefulset/db of namespace shop from different times; read one snapshot at a time
+    error: dumps contains statefulset/db of namespace shop from different times; read one dump at a time
     ");
 }
 
@@ -56,19 +56,19 @@ fn files_that_cannot_be_read() {
     exit code 7
     --- stderr
     error: empty contains no StatefulSet: it has no .json, .yaml or .yml files
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(output_of("notes"), @"
     exit code 7
     --- stderr
     error: notes contains no StatefulSet: it has no .json, .yaml or .yml files
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(output_of("/dev/null"), @"
     exit code 7
     --- stderr
     error: /dev/null contains no StatefulSet, and no other object
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(output_of(""), @"
     exit code 2
@@ -91,31 +91,31 @@ fn files_that_are_not_output_of_kubectl() {
     exit code 7
     --- stderr
     error: dump contains no StatefulSet, and no other object
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("\n\n"), @"
     exit code 7
     --- stderr
     error: dump contains no StatefulSet, and no other object
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(&list(&[SET])[..180]), @"
     exit code 7
     --- stderr
     error: dump is cut off in line 2
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("{"), @"
     exit code 7
     --- stderr
     error: dump is cut off in line 1
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("[1, 2, 3]"), @"
     exit code 7
     --- stderr
     error: dump contains no StatefulSet, and no other object
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(format!("[{SET}]")), @"
     exit code 0
@@ -126,67 +126,67 @@ fn files_that_are_not_output_of_kubectl() {
     exit code 7
     --- stderr
     error: dump contains no StatefulSet, and no other object
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("hello\u{1b}[31m: world: again"), @"
     exit code 7
     --- stderr
     error: dump contains no StatefulSet, and no other object
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(b"\x7fELF\x02\x01\x01\x00\x00\xff\xfe"), @"
     exit code 7
     --- stderr
     error: dump is neither text nor a .tar, .tar.gz or .zip archive
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("{} trailing"), @"
     exit code 7
     --- stderr
     error: dump contains no StatefulSet that can be read; dump: an object without a kind was skipped
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(list(&[SET]).replace("]}", "]} x")), @"
     exit code 7
     --- stderr
     error: dump has invalid JSON in line 3
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("error: You must be logged in to the server (Unauthorized)\n"), @"
     exit code 7
     --- stderr
     error: dump contains no StatefulSet, and no other object
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("<!doctype html><title>Sign in</title>"), @"
     exit code 7
     --- stderr
     error: dump contains no StatefulSet, and no other object
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(r#"{"kind":"List","items":{"a":1}}"#), @"
     exit code 7
     --- stderr
     error: dump contains no StatefulSet that can be read; dump: an object without a kind was skipped
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("a: &a [*a]\n"), @"
     exit code 7
     --- stderr
     error: dump has invalid YAML in line 1
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("[".repeat(100_000)), @"
     exit code 7
     --- stderr
     error: dump contains no StatefulSet, and no other object
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("{\"a\":".repeat(100_000)), @"
     exit code 7
     --- stderr
     error: dump has invalid JSON in line 1
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
 }
 
@@ -200,7 +200,7 @@ fn files_that_expand_without_limit_are_refused() {
     exit code 7
     --- stderr
     error: dump has invalid YAML in line 6
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
 }
 
@@ -210,19 +210,19 @@ fn files_without_a_statefulset() {
     exit code 7
     --- stderr
     error: dump contains no StatefulSet, and no other object
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(r#"{"kind":"List","items":null}"#), @"
     exit code 7
     --- stderr
     error: dump contains no StatefulSet, and no other object
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("{}"), @"
     exit code 7
     --- stderr
     error: dump contains no StatefulSet that can be read; dump: an object without a kind was skipped
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     let pod = r#"{"apiVersion":"v1","kind":"Pod","metadata":{"name":"db-0","namespace":"shop"}}"#;
     let map = r#"{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"m"}}"#;
@@ -230,13 +230,13 @@ fn files_without_a_statefulset() {
     exit code 7
     --- stderr
     error: dump contains no StatefulSet (it contains 1 Pod, 2 ConfigMap)
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(SET.replace("apps/v1", "example.com/v1")), @"
     exit code 7
     --- stderr
     error: dump contains no StatefulSet (it contains 1 StatefulSet of example.com/v1)
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
 }
 
@@ -410,7 +410,7 @@ fn standard_input_is_read_and_may_be_closed() {
     exit code 7
     --- stderr
     error: standard input contains no StatefulSet, and no other object
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     let mut bash = home.command(require_program("bash"));
     bash.args(["-c", "exec \"$0\" status --from - <&-", PROGRAM]);
@@ -418,7 +418,7 @@ fn standard_input_is_read_and_may_be_closed() {
     exit code 7
     --- stderr
     error: standard input contains no StatefulSet, and no other object
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
 }
 
@@ -443,7 +443,7 @@ fn too_large_files_are_refused_before_they_fill_the_memory() {
     exit code 7
     --- stderr
     error: huge.json has invalid JSON in line 1
-    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
 }
 

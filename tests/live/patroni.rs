@@ -105,7 +105,7 @@ fn status_shows_leader_pause_and_lag(namespace: &Namespace) {
     });
     assert_eq!(report["head"]["timeline"], 2, "{}", short(&report));
     proves(format!("the leader moved from {leader} to {replica}, on timeline 2"));
-    for arguments in [&["status", "pat", "-v", "-o", "json"][..], &["snapshot", "pat"]] {
+    for arguments in [&["status", "pat", "-v", "-o", "json"][..], &["report", "pat"]] {
         assert!(!namespace.stateful(arguments).combined().contains("not-a-secret"), "{arguments:?}");
     }
 }

@@ -101,10 +101,10 @@ fn the_log_of_a_crashing_container_and_the_events_of_a_waiting_one_name_the_caus
         assert!(report["findings"][0]["message"].to_string().contains(evidence), "{}", short(&report));
         proves(namespace.screen(set).lines().next().unwrap_or_default());
     }
-    assert!(!namespace.stateful(&["snapshot", "full"]).ok().contains("PANIC"));
+    assert!(!namespace.stateful(&["report", "full"]).ok().contains("PANIC"));
     // The container runs for a moment after each back-off.
     eventually("the log in a snapshot", || {
-        let snapshot = namespace.stateful(&["snapshot", "full", "--logs"]).ok();
+        let snapshot = namespace.stateful(&["report", "full", "--logs"]).ok();
         if snapshot.contains("PANIC") { Ok(()) } else { Err(snapshot) }
     });
     proves("a snapshot has logs only with --logs");

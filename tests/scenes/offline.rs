@@ -25,7 +25,7 @@ fn snapshot_has_the_same_screens_as_the_cluster() {
     let scene = postgres();
     let live = SCREENS.map(|args| screen(&scene, args));
     assert!(live[0].contains("primary db-0"), "{}", live[0]);
-    for command in ["snapshot db", "snapshot"] {
+    for command in ["report db", "report"] {
         scene.shell(&format!("kubectl stateful {command} -n shop > dump")).expect_exit(0);
         for (args, live) in SCREENS.into_iter().zip(&live) {
             // A snapshot contains the output of the probes: no new ones are possible.

@@ -100,7 +100,7 @@ fn status_and_snapshot_need_exactly_the_documented_roles() {
     let crashed = json!({"name": "postgres", "state": {"waiting": {"reason": "CrashLoopBackOff"}}});
     scene.patch("pods/db-1", json!({"status": {"containerStatuses": [crashed]}}));
     scene.run(&["status", "db"]).expect_exit(0);
-    scene.run(&["snapshot", "db"]).expect_exit(0);
+    scene.run(&["report", "db"]).expect_exit(0);
     generate_both("status", &[], &scene.permissions());
 }
 

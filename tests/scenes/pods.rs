@@ -34,8 +34,8 @@ fn restarting_container_is_reported_with_its_exit_code_and_the_command_that_show
         let output = scene.run(args).expect_exit(0);
         (count() > before, output.stdout.contains("no disk\\n"))
     };
-    assert_eq!([reads_log(&["status"]), reads_log(&["snapshot"])], [(false, false); 2]);
-    assert_eq!(reads_log(&["snapshot", "--logs"]), (true, true));
+    assert_eq!([reads_log(&["status"]), reads_log(&["report"])], [(false, false); 2]);
+    assert_eq!(reads_log(&["report", "--logs"]), (true, true));
     let list = scene.run(&["status", "--probe", "-o", "wide"]).expect_exit(0);
     assert!(list.stdout.contains("log: no disk"), "{list:?}");
 

@@ -64,7 +64,7 @@ fn a_snapshot_keeps_the_pooler() {
     let scene = with_pool("db-1.db", "transaction");
     assert_eq!(finding(&scene.status("db"), "pooler-misrouted")["subject"], "pod/web");
     let offline =
-        scene.shell("kubectl-stateful snapshot db -n shop | kubectl-stateful status db --from -").expect_exit(0);
+        scene.shell("kubectl-stateful report db -n shop | kubectl-stateful status db --from -").expect_exit(0);
     assert!(offline.contains("PgBouncer in web -> db-1") && offline.contains("connects only to db-1"), "{offline:?}");
 }
 

@@ -310,7 +310,7 @@ fn suggested_commands_have_the_context_and_no_options_from_a_file() {
     let locked = scene.run(&[&SCALE_DOWN[..], &["--context", &context]].concat()).expect_exit(6);
     assert!(locked.contains(&format!("`kubectl stateful resume q -n shop --context {context}`")), "{locked:?}");
 
-    scene.run(&["snapshot", "q", "--file", "q.json"]).expect_exit(0);
+    scene.run(&["report", "q", "--file", "q.json"]).expect_exit(0);
     let status = |from: &str| {
         scene.shell(&format!("sed 's|{from}|& --server=evil|' q.json | kubectl stateful status q --from -"))
     };
@@ -367,7 +367,7 @@ fn a_snapshot_has_only_listed_values_and_gives_the_same_status() {
         state["password"] = json!("SECRET-answer");
         prints(state.to_string())
     });
-    let saved = scene.run(&["snapshot", "db", "--file", "db.json"]).expect_exit(0);
+    let saved = scene.run(&["report", "db", "--file", "db.json"]).expect_exit(0);
     assert!(saved.contains("3 Pod") && saved.contains("3 answers of databases"), "{saved:?}");
     let found = scene.shell("grep -o 'SECRET-[a-z-]*' db.json").stdout;
     assert_eq!(found.lines().collect::<BTreeSet<_>>(), ["SECRET-label"].into());

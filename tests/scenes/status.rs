@@ -56,8 +56,8 @@ fn passwords_are_in_no_output() {
         &["status", "db", "-v", "-o", "json"],
         &["status", "db", "-o", "yaml"],
         &["status", "--probe", "-v"],
-        &["snapshot", "db", "-v"],
-        &["snapshot", "-v"],
+        &["report", "db", "-v"],
+        &["report", "-v"],
     ] {
         let output = scene.run(args).expect_exit(0);
         // Plain, and encoded as in Secrets.

@@ -261,7 +261,7 @@ impl Change<'_> {
             if run.plan.part_of.is_none() || failure.hints.contains(&hint) { failure } else { failure.hint(hint) }
         };
         match outcome {
-            Ok(()) => self.report_done(&run),
+            Ok(()) => Box::pin(self.report_done(&run)).await,
             Err(stop) if !run.plan.is_recreation() && is_deleted().await => {
                 Err(report::orphaned_run_failure(&stop, &run))
             }

@@ -38,7 +38,8 @@ impl Change<'_> {
         if plan.phases.iter().any(|phase| !phase.holds_after_absence.is_empty()) {
             plan.accepted.extend(overrides.accept([roles]).unwrap_or_default());
         }
-        let draw = |screen: &Screen| self.stored_plan(&plan, run, journals, screen) + "\n" + &plan::progress(run, screen);
+        let draw =
+            |screen: &Screen| self.stored_plan(&plan, run, journals, screen) + "\n" + &plan::progress(run, screen);
         if let Some(dry_run) = self.args.dry_run {
             return self.show(&run.plan, draw, dry_run).await;
         }

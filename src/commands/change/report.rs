@@ -4,12 +4,15 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use super::Change;
+use crate::analyze::report::Report;
+use crate::analyze::{Analysis, Criteria};
 use crate::commands::journal_args::with_recovery_hints;
+use crate::commands::plan_input::PlanInput;
 use crate::execute::StopReason;
 use crate::execute::effects::statefulset;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalError, Journals};
-use crate::model::HELPER_LABEL;
+use crate::model::{HELPER_LABEL, Snapshot};
 use crate::phrase;
 use crate::plan::{Amount, Effect, Event, Goal, JournalEvent, Plan, Progress as StepProgress, Run, Stage, WorkloadRef};
 use crate::planner::Refusal;
@@ -88,7 +91,7 @@ impl Change<'_> {
         }
     }
 
-    pub(super) fn report_done(&self, run: &Run) -> Result<(), Failure> {
+    pub(super) async fn report_done(&self, run: &Run) -> Result<(), Failure> {
         let plan = &run.plan;
         if self.args.data_format().is_some() {
             self.context.print_run(plan, write_pause_duration(run));
@@ -122,8 +125,24 @@ impl Change<'_> {
         // These runs are planned as they go, so their notes may not have been shown.
         let is_new = plan.rolling().is_some() || matches!(plan.goal, Goal::Undo { .. });
         ui.print_stderr(&plan::notes(if is_new { &plan.notes } else { &plan.cleanup_notes }, &ui.stderr_screen()));
+        if ui.shows_progress() && plan.part_of.is_none() && !matches!(plan.goal, Goal::Snapshot | Goal::ReadPositions) {
+            let criteria = Criteria { max_lag_bytes: plan.max_lag_bytes, engine: Some(plan.engine.clone()) };
+            match PlanInput::of(plan).read(self.context, self.cluster, &criteria).await {
+                Ok(snapshot) => self.show_state(&snapshot, &criteria),
+                Err(failure) => ui.warn(&format!("the new state is unknown: {}", failure.message)),
+            }
+        }
         ui.print_stderr(&plan::ways_back(plan, &ui.stderr_screen()));
         Ok(())
+    }
+
+    /// Shows a person the verdict and the members of the database.
+    pub(super) fn show_state(&self, snapshot: &Snapshot, criteria: &Criteria) {
+        let ui = &self.context.ui;
+        for sets in snapshot.databases().iter().filter(|_| ui.shows_progress()) {
+            let reports = Report::of_sets(Analysis::new(snapshot, criteria).database(sets).sets);
+            ui.print_stderr(&crate::view::status::render_state(&reports, &ui.stderr_screen()));
+        }
     }
 
     pub(super) fn stop_failure(&self, stop: &StopReason, run: &Run, journals: &Journals<'_>) -> Failure {

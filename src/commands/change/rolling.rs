@@ -260,7 +260,9 @@ impl Rolling<'_> {
     fn report_end(&self, snapshot: &Snapshot, took: Duration) -> Result<(), Failure> {
         let (name, command) = (self.workload(snapshot)?.database_display(), self.restart.rolling.kind.noun());
         let result = format!("{name}: {command} took {}; {}", phrase::duration(took.as_secs()), self.state(snapshot)?);
-        self.change.report_completed(&result, &self.storage_notes(snapshot)?)
+        self.change.report_completed(&result, &self.storage_notes(snapshot)?)?;
+        self.change.show_state(snapshot, self.criteria);
+        Ok(())
     }
 }
 

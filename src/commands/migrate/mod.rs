@@ -6,16 +6,19 @@ mod migrations;
 
 use std::time::Duration;
 
+use k8s_openapi::api::core::v1::Node;
+
 use super::Context;
 use super::plan_input::{PlanArgs, find_member, find_workload, to_timeout};
 use super::resize::{TemplateArgs, parse_volume_size};
 use super::restart::RollingArgs;
 use super::status::Size;
 use crate::analyze::DEFAULT_MAX_LAG_BYTES;
-use crate::cluster::{Cluster, parse_duration};
+use crate::cluster::{Cluster, Scope, parse_duration};
 use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
 use crate::model::{NodeName, PodName, WorkloadName, parse_ordinal};
+use crate::phrase::kubectl;
 use crate::plan::{CopyOptions, RestartKind, StorageChange};
 use crate::planner::{Migrate, Strategy};
 pub(super) use member::Member;
@@ -115,8 +118,16 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     };
     let interrupt = &Interrupt::default();
     let changes_volumes = args.size.is_some() || args.storage_class.is_some();
-    let (name, pod) = find_target(&args.member, changes_volumes, context, cluster).await?;
-    let workload = find_workload(&name, context, cluster).await?;
+    let found = async {
+        let (name, pod) = find_target(&args.member, changes_volumes, context, cluster).await?;
+        Ok::<_, Failure>((find_workload(&name, context, cluster).await?, pod))
+    };
+    let (workload, pod) = match Box::pin(found).await {
+        Err(missing) if missing.kind == FailureKind::Usage => {
+            return Err(as_node(&args.member, cluster).await.unwrap_or(missing));
+        }
+        found => found?,
+    };
     let storage =
         changes_volumes.then(|| args.template.change(&workload, args.size, args.storage_class.clone())).transpose()?;
     let (pod, storage) = match (pod, storage) {
@@ -150,6 +161,17 @@ impl Args {
         let storage = StorageChange { copy: self.request().copy, ..storage };
         rolling.change_storage((context, cluster), self.allow.overrides(), RestartKind::Migration, storage).await
     }
+}
+
+/// The failure for the name of a node; `None` unless the word is known to be one.
+async fn as_node(word: &str, cluster: &Cluster) -> Option<Failure> {
+    let node = parse_node(word);
+    let drain = |flag| kubectl(&format!("stateful drain {{}}{flag}"), &[&node]);
+    cluster.names::<Node>(&Scope::All).await.ok()?.contains(&node.0).then(|| {
+        Failure::new(FailureKind::Usage, format!("{node} is a node, and `migrate` moves a member"))
+            .hint(format!("for a reboot: `{}`", drain("")))
+            .hint(format!("to move all data off it: `{}`", drain(" --for-good")))
+    })
 }
 
 /// Finds the StatefulSet that a word names, and the member unless it names all of them.

@@ -11,6 +11,7 @@ use clap::ValueEnum;
 use super::Context;
 use super::engine_args::ProbeArgs;
 use super::migrate::parse_node;
+use super::names::{find_all, look_elsewhere, other_meanings};
 use super::namespace_args::parse_names;
 use super::plan_input::no_controller;
 use crate::analyze::report::Report;
@@ -27,7 +28,7 @@ use crate::journal;
 use crate::model::{Gap, NodeName, Overrides, Resource, Snapshot, VolumeUsage, Workload};
 use crate::planner::Situation;
 use crate::planner::drain::{Drain, departures};
-use crate::ui::Written;
+use crate::ui::{Progress, Written};
 use crate::view::list::{self, Line, Namespaces};
 use crate::view::{Layout, Screen, Width, json, status};
 use crate::{advise, archive, view};
@@ -133,19 +134,21 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         return view.show_from_file(path);
     }
     let cluster = Cluster::connect(&context.connect).await?;
-    if view.args.watch && matches!(view.args.output, Some(Output::Json | Output::Yaml | Output::Prometheus)) {
-        return view.stream(&cluster).await;
+    // Other meanings are looked up only after a miss, which saves the usual call a request.
+    let missing = match Box::pin(view.show_from_cluster(&cluster)).await {
+        Err(failure) if failure.kind == FailureKind::Usage && !view.names.is_empty() => failure,
+        result => return result,
+    };
+    let names = find_all(&view.args.names, context, &cluster).await?;
+    if names == view.names {
+        return Err(if let [name] = &names[..] {
+            look_elsewhere(missing, name, context, &cluster).await
+        } else {
+            missing
+        });
     }
-    if view.args.watch {
-        return view.watch(&cluster).await;
-    }
-    if view.args.wait {
-        return view.wait(&cluster).await;
-    }
-    view.cluster = Some(cluster.display().clone());
-    let collected = view.collect(&cluster, Draft::OnTerminal).await?;
-    let incomplete = collected.snapshot.gap(Resource::StatefulSets).map(ToString::to_string);
-    view.show(&collected.snapshot, incomplete.as_slice())
+    view.names = names;
+    Box::pin(view.show_from_cluster(&cluster)).await
 }
 
 /// Whether a first screen is shown while the databases are still being queried.
@@ -174,9 +177,27 @@ impl<'a> StatusView<'a> {
         Ok(Self { node: args.node.as_deref().map(parse_node), args, names, cluster: None, context })
     }
 
+    async fn show_from_cluster(&mut self, cluster: &Cluster) -> Result<(), Failure> {
+        if self.args.watch && matches!(self.args.output, Some(Output::Json | Output::Yaml | Output::Prometheus)) {
+            return self.stream(cluster).await;
+        }
+        if self.args.watch {
+            return self.watch(cluster).await;
+        }
+        if self.args.wait {
+            return self.wait(cluster).await;
+        }
+        self.cluster = Some(cluster.display().clone());
+        let collected = self.collect(cluster, Draft::OnTerminal).await?;
+        let incomplete = collected.snapshot.gap(Resource::StatefulSets).map(ToString::to_string);
+        self.show(&collected.snapshot, incomplete.as_slice())
+    }
+
     async fn collect(&self, cluster: &Cluster, draft: Draft) -> Result<Collected, Failure> {
         let request = self.read_request(cluster);
-        let progress = self.context.ui.progress("reading the cluster's objects");
+        // It would write into the frame of a watch.
+        let progress =
+            if self.args.watch { Progress::none() } else { self.context.ui.progress("reading the cluster's objects") };
         let report_progress = |message: &str| progress.set(message);
         let collected = read_cluster(cluster, &request, Keep::Nothing, (self.context.now)(), &report_progress).await;
         self.report_deleted_sets(cluster, &collected).await?;
@@ -297,13 +318,16 @@ impl<'a> StatusView<'a> {
         group_by_links(&mut contents.snapshot, &self.criteria());
         let sets = &contents.snapshot.workloads;
         let existing: Vec<String> = sets.iter().map(|workload| workload.meta.name.clone()).collect();
-        if let Some(missing) = self.names.iter().find(|name| !sets.iter().any(|set| set.is_called(name))) {
-            return Err(Failure::new(
-                FailureKind::Usage,
-                not_found_message(missing, &scope, &existing, &contents.snapshot.pods),
-            ));
+        let mut names = self.names.clone();
+        for name in self.names.iter().filter(|name| !sets.iter().any(|set| set.is_called(name))) {
+            let (others, _) = other_meanings(sets, name);
+            if others.is_empty() {
+                let message = not_found_message(name, &scope, &existing, &contents.snapshot.pods);
+                return Err(Failure::new(FailureKind::Usage, message));
+            }
+            names.extend(others);
         }
-        contents.snapshot.select(|set| self.names.is_empty() || self.names.iter().any(|name| set.is_called(name)));
+        contents.snapshot.select(|set| names.is_empty() || names.iter().any(|name| set.is_called(name)));
         contents.record_gaps();
         if let Some(node) = &self.node {
             select_on_node(&mut contents.snapshot, node)?;

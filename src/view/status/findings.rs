@@ -21,7 +21,8 @@ pub(super) fn write(out: &mut String, report: &Report, omit: Omit, layout: Layou
     let is_urgent = layout.width == Width::Default
         && report.first_problem().is_some_and(|first| first.severity == Severity::Critical);
     let (mut notes, problems): (Vec<_>, Vec<_>) = report.causes().partition(|one| one.severity == Severity::Note);
-    notes.retain(|note| !(omit >= Omit::Notes || is_running_change(note) || is_urgent && note.code == Code::PdbMissing));
+    notes
+        .retain(|note| !(omit >= Omit::Notes || is_running_change(note) || is_urgent && note.code == Code::PdbMissing));
     for causes in [notes, Vec::from_iter(running_change(report)), problems] {
         let indent = causes.iter().map(|cause| label(cause).0.len() + 2).max().unwrap_or_default();
         for (index, cause) in causes.into_iter().enumerate() {
@@ -58,7 +59,13 @@ impl Block<'_> {
         let prefix = format!("{word:indent$}");
         let is_brief = self.omit >= Omit::Explanations && cause.severity == Severity::Note && !is_running_change(cause);
         let with_code = |finding: &MergedFinding| format!("{} [{}]", finding.message, finding.code);
-        let message = if is_wide { with_code(cause) } else if is_brief { cause.message.summary() } else { cause.message.to_string() };
+        let message = if is_wide {
+            with_code(cause)
+        } else if is_brief {
+            cause.message.summary()
+        } else {
+            cause.message.to_string()
+        };
         Paragraph { prefix: &prefix, prefix_style, body: &message, body_style: PLAIN, indent }
             .write(self.out, self.screen);
         if is_brief {

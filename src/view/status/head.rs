@@ -55,7 +55,12 @@ pub(super) fn write_details(out: &mut String, report: &Report, sets: &[Report], 
         ]);
     }
     lines.extend(report.is_healthy().then(|| ("unchecked", report.head.unchecked.join(", "))));
-    lines.extend(report.first_problem().filter(|_| omit == Omit::Nothing).map(|_| ("pods", report.head.verdict.safe_to_stop.clone())));
+    lines.extend(
+        report
+            .first_problem()
+            .filter(|_| omit == Omit::Nothing)
+            .map(|_| ("pods", report.head.verdict.safe_to_stop.clone())),
+    );
     for (label, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
         let prefix = format!("{:INDENT$}", format!("  {label}"));
         Paragraph { prefix: &prefix, prefix_style: DIM, body, body_style: PLAIN, indent: INDENT }.write(out, screen);

@@ -9,7 +9,7 @@ mod rows;
 
 use super::paragraph::Paragraph;
 use super::style::DIM;
-use super::{Layout, Screen, Width};
+use super::{Layout, Screen, Width, text};
 use crate::analyze::report::Report;
 use crate::engines;
 use notes::Notes;
@@ -38,7 +38,10 @@ pub fn render(sets: &[Report], layout: Layout, screen: &Screen) -> String {
     }
     let height = screen.height.filter(|_| layout.width == Width::Default).unwrap_or(usize::MAX);
     // If the table does not fit, the user scrolls anyway. The prompt takes a row.
-    let fits = |text: &String| text.lines().count() < height || report.rows.len() >= height;
+    let fits = |text: &String| {
+        text.lines().map(|line| text::rows(line, screen.width.unwrap_or(usize::MAX))).sum::<usize>() < height
+            || report.rows.len() >= height
+    };
     let draw = |omit| draw(report, sets, omit, layout, screen);
     let mut fuller = [Omit::Nothing, Omit::Details, Omit::Explanations, Omit::Notes].into_iter().map(draw);
     fuller.find(fits).unwrap_or_else(|| draw(Omit::Consequences))

@@ -133,16 +133,12 @@ impl<'a> ColumnBuilder<'a> {
     fn pod_columns(&self) -> Vec<Column> {
         vec![
             self.row_column("POD", 0, |row| Cell::new(row.pod.as_str())),
-            self.row_column("READY", 0, |row| {
-                cells::ready(row, &self.notes.state_marker(row))
-            }),
+            self.row_column("READY", 0, |row| cells::ready(row, &self.notes.state_marker(row))),
         ]
     }
 
     fn safe(&self) -> Column {
-        self.row_column("SAFE", 0, |row| {
-            cells::safe(row, &self.notes.safe_marker(row))
-        })
+        self.row_column("SAFE", 0, |row| cells::safe(row, &self.notes.safe_marker(row)))
     }
 
     fn role(&self) -> Column {

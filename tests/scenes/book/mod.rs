@@ -4,8 +4,10 @@
 
 mod commands;
 mod findings;
+mod fit;
 mod overrides;
 mod scenes;
+mod words;
 
 use std::path::{Path, PathBuf};
 
@@ -74,11 +76,10 @@ fn every_screen_is_the_output_of_its_command() {
 
 #[test]
 #[ignore = "needs kubectl"]
-fn the_picture_is_the_beginning_of_a_real_screen() {
+fn the_picture_is_a_real_screen() {
     const COMMAND: &str = "kubectl stateful status db --from examples/node-down.json";
     let output = scenes::named("examples").terminal(COMMAND).replace('\r', "");
-    let paragraphs = output.split("\n\n").filter(|text| !text.contains("  engine  ") && !text.contains("(1) "));
-    let screen = format!("$ {COMMAND}\n{}", paragraphs.collect::<Vec<_>>().join("\n\n"));
+    let screen = format!("$ {COMMAND}\n{output}");
     let file = Path::new(ROOT).join("docs/status.svg");
     let picture = anstyle_svg::Term::new().palette(anstyle_svg::WIN10_CONSOLE).render_svg(&screen);
     // Faint text must stay readable on a web page.

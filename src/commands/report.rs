@@ -1,4 +1,4 @@
-//! `snapshot`: saves everything that `status` reads to one file, without secrets.
+//! `report`: saves everything that `status` reads to one file, without secrets.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::Context;
 use super::engine_args::ProbeArgs;
+use super::names::find_all;
 use super::namespace_args::parse_names;
 use crate::advise;
 use crate::analyze::facts::poolers::poolers;
@@ -21,20 +22,21 @@ use crate::failure::{Failure, FailureKind};
 use crate::model::{Gap, ProbeOutput, Resource, Snapshot, Workload};
 use crate::ui::Written;
 
-/// Arguments of `snapshot`.
+/// Arguments of `report`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:
   # Save one StatefulSet
-  kubectl stateful snapshot db -n shop > db.json
+  kubectl stateful report db -n shop > db.json
 
   # Save all StatefulSets of all namespaces
-  kubectl stateful snapshot -A --file dump.json
+  kubectl stateful report -A --file dump.json
 
   # Show the status from the file, without a cluster
   kubectl stateful status db --from db.json
 
-A snapshot has only what `status` reads: no Secrets, values of environment variables, commands,
-output of containers or error messages of databases. docs/security.md lists its contents.")]
+A report has only what `status` reads: no Secrets, values of environment
+variables, commands, output of containers or error messages of databases.
+docs/security.md lists its contents.")]
 pub struct Args {
     /// StatefulSets to save: NAME, sts/NAME or statefulset/NAME [default: all in the namespace]
     #[arg(value_name = "NAME")]
@@ -57,12 +59,12 @@ pub struct Args {
 /// # Errors
 /// If it cannot be read or written, or a StatefulSet is not found.
 pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
-    let names = parse_names(&args.names)?;
-    context.namespaces.check(&names)?;
+    context.namespaces.check(&parse_names(&args.names)?)?;
     if let Some(file) = &args.file {
         allow_overwriting(file, args.yes, context)?;
     }
     let cluster = Cluster::connect(&context.connect).await?;
+    let names = find_all(&args.names, context, &cluster).await?;
     let scope = context.namespaces.scope(&cluster);
     let request = ReadRequest {
         scope: scope.clone(),

@@ -1,0 +1,62 @@
+//! The words that people bring from other tools.
+
+use std::ffi::OsString;
+
+use clap::Command;
+use clap::error::{ContextKind, ContextValue};
+
+/// Guessed verbs that must not simply run, and the commands that do their jobs.
+const TIPS: [(&[&str], &[&str]); 12] = [
+    (&["show", "ls", "info", "check", "health", "doctor", "diagnose", "watch", "top", "logs"], &["status"]),
+    (&["snapshot", "dump", "bundle"], &["report"]),
+    (&["psql", "mysql", "sql", "shell", "connect", "cli"], &["exec"]),
+    (&["switch", "stepdown", "demote"], &["promote"]),
+    (&["upgrade", "update", "apply"], &["rollout"]),
+    (&["scale"], &["scale-up", "scale-down"]),
+    (&["remove", "shrink", "decommission"], &["scale-down"]),
+    (&["grow", "expand"], &["resize"]),
+    (&["move", "relocate"], &["migrate"]),
+    (&["cordon", "evacuate", "evict", "maintenance"], &["drain"]),
+    (&["reinit", "reclone", "resync", "repair"], &["rebuild"]),
+    (&["rollback", "revert", "abort", "cancel", "continue"], &["undo", "resume"]),
+];
+
+/// Replaces the phrases that an alias cannot express. The first argument is the program.
+pub(super) fn translate(parser: &Command, mut args: Vec<OsString>) -> Vec<OsString> {
+    let takes_value = |word: &OsString| {
+        parser.get_arguments().filter(|arg| arg.get_action().takes_values()).any(|arg| {
+            let spellings =
+                [arg.get_long().map(|long| format!("--{long}")), arg.get_short().map(|short| format!("-{short}"))];
+            spellings.iter().flatten().any(|spelling| word == spelling.as_str())
+        })
+    };
+    let is_word = |at: &usize| !args[*at].as_encoded_bytes().starts_with(b"-") && !takes_value(&args[at - 1]);
+    let places: Vec<usize> = (1..args.len()).filter(is_word).take(3).collect();
+    let words: Vec<&str> = places.iter().map(|at| args[*at].to_str().unwrap_or_default()).collect();
+    let (length, replacement): (usize, &[&str]) = match words[..] {
+        ["version"] => (1, &["--version"]),
+        ["help"] => (1, &["--help"]),
+        ["help", command] => (2, &[command, "--help"]),
+        ["failover", ..] if !args.contains(&"--failover".into()) => (1, &["promote", "--failover"]),
+        ["rollout", "restart", _] => (2, &["restart"]),
+        ["rollout", "status", _] => (2, &["status", "--wait"]),
+        _ => return args,
+    };
+    let replacement: Vec<OsString> = replacement.iter().map(OsString::from).collect();
+    for at in places[..length].iter().rev() {
+        args.remove(*at);
+    }
+    args.splice(places[0]..places[0], replacement);
+    args
+}
+
+/// Suggests a command by the meaning of an unknown one. clap goes by its spelling.
+pub(super) fn with_tip(mut error: clap::Error) -> clap::Error {
+    if let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand)
+        && let Some((_, commands)) = TIPS.iter().find(|(words, _)| words.contains(&word.as_str()))
+    {
+        let commands = commands.iter().map(ToString::to_string).collect();
+        error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(commands));
+    }
+    error
+}

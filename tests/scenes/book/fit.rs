@@ -1,0 +1,77 @@
+//! Screens and help on a terminal of 80x24.
+
+use super::{ROOT, scenes, visible};
+use crate::scene::Scene;
+
+/// The prompt of the shell takes the last one.
+const ROWS: usize = 23;
+
+fn rows(screen: &str) -> usize {
+    screen.lines().map(|line| line.chars().count().div_ceil(80).max(1)).sum()
+}
+
+fn screen(scene: &Scene, arguments: &str) -> String {
+    visible(&scene.terminal(&format!("kubectl-stateful {arguments}")))
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn the_status_of_three_members_with_at_most_one_trouble_fits() {
+    let (scene, mut screens) = (scenes::named("examples"), Vec::new());
+    for file in std::fs::read_dir(format!("{ROOT}/tests/cases")).unwrap().map(|entry| entry.unwrap().path()) {
+        let list = scene.shell(&format!("kubectl-stateful status -A -o json --from {}", file.display())).stdout;
+        let list: serde_json::Value = serde_json::from_str(&list).unwrap();
+        let causes = std::fs::read_to_string(&file).unwrap().matches("# cause:").count();
+        if let [report] = &list["items"].as_array().unwrap()[..]
+            && report["rows"].as_array().unwrap().len() <= 3
+            && causes <= 1
+        {
+            screens.push(screen(&scene, &format!("status {} --from {}", report["head"]["name"], file.display())));
+        }
+    }
+    assert!(screens.len() > 100, "{}", screens.len());
+    screens.retain(|screen| rows(screen) > ROWS);
+    assert!(screens.is_empty(), "{}", screens.join("\n"));
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn a_plan_fits_and_ends_with_data_and_clients() {
+    for (scene, command) in [
+        ("postgres", "promote db-1"),
+        ("postgres", "migrate db-2"),
+        ("postgres", "rebuild db-2"),
+        ("dead-node", "failover db"),
+    ] {
+        let screen = screen(&scenes::named(scene), &format!("{command} -n shop --dry-run"));
+        let plan = &screen[screen.find("plan for").unwrap_or_else(|| panic!("{screen}"))..];
+        let (_, end) = plan.rsplit_once("\n\n").unwrap();
+        assert!(rows(plan) <= ROWS + 1 && end.starts_with("  data ") && end.contains("\n  clients "), "{screen}");
+    }
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn a_run_ends_with_the_new_state() {
+    let screen = screen(&scenes::named("postgres"), "scale-down db --by 1 -n shop --yes");
+    let (_, end) = screen.rsplit_once("\n\n").unwrap();
+    assert!(
+        end.starts_with("statefulset/db in shop: ") && end.contains("2/2 ready") && end.contains("\ndb-1 "),
+        "{screen}"
+    );
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn every_command_is_in_the_overview_and_has_a_short_help() {
+    let scene = scenes::named("examples");
+    let overview = screen(&scene, "--help");
+    assert!(rows(&overview) <= 50, "{overview}");
+    for name in kubectl_stateful::cli::parser().get_subcommands().map(clap::Command::get_name) {
+        assert!(overview.contains(&format!("\n  {name}  ")), "{name}");
+        for (flag, limit) in [("-h", 50), ("--help", 100)] {
+            let help = screen(&scene, &format!("{name} {flag}"));
+            assert!(rows(&help) <= limit && help.contains("Usage: "), "{}\n{help}", rows(&help));
+        }
+    }
+}
