@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .ONESHELL:
 .DEFAULT_GOAL := help
-.PHONY: help root packages build cluster demo test test-all bench book dist clean-cluster
+.PHONY: help root packages build install cluster demo test test-all bench book dist clean-cluster
 
 CLUSTER := tests/cluster/cluster
 
@@ -20,6 +20,9 @@ packages: ## install what building and testing need (Debian, as root)
 build: ## the plugin, target/release/kubectl-stateful, and beside it the mover that `migrate` copies into pods
 	@cargo build --locked --release
 	scripts/mover
+
+install: ## the plugin, its mover and completion: through krew if you have it, or else into ~/.local/bin; PREFIX=DIR: into DIR/bin
+	@scripts/install
 
 cluster: ## build and start a Kubernetes cluster on this machine, named stateful
 	@$(CLUSTER) check
