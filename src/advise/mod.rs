@@ -90,11 +90,13 @@ struct Checker<'a> {
 
 impl Checker<'_> {
     fn check(&self, finding: &mut MergedFinding) {
+        // A refusal often quotes the error that the finding has just shown.
+        let evidence = format!(" ({})", finding.message.evidence.as_deref().unwrap_or_default());
         let check_option =
             |option: Remedy| match option.command.as_ref().map_or(Verdict::Safe, |command| self.judge(command)) {
                 Verdict::Safe => Some(option),
                 Verdict::Needless => None,
-                Verdict::Withheld(why) => Some(option.withheld(&why)),
+                Verdict::Withheld(why) => Some(option.withheld(&why.replace(&evidence, ""))),
             };
         finding.options = finding.options.drain(..).filter_map(check_option).collect();
         let Some(command) = finding.next.take() else { return };

@@ -127,8 +127,7 @@ fn invalid_names() {
     assert_snapshot!(output_of(&["report", "pod/db-0"]), @"
     exit code 2
     --- stderr
-    error: pod/db-0 is not a StatefulSet
-    hint: pass a StatefulSet: NAME, sts/NAME or statefulset/NAME
+    error: no cluster is configured: there is no kubeconfig file; set --kubeconfig or $KUBECONFIG
     ");
     assert_snapshot!(output_of(&["status", "db", "-A"]), @"
     exit code 2

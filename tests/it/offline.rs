@@ -357,7 +357,7 @@ fn names_that_are_not_in_the_file() {
     assert_snapshot!(output_of(&["db", "-n", "logs"]), @"
     exit code 2
     --- stderr
-    error: statefulset/db not found in namespace logs; there are no StatefulSets
+    error: statefulset/db not found in namespace logs
     ");
     assert_snapshot!(output_of(&["-n", "logs"]), @"
     exit code 0

@@ -171,17 +171,6 @@ fn a_healthy_ring() {
 fn a_ring_during_a_decommission() {
     insta::assert_snapshot!(screen(&cassandra("leaving", &["ca-1", "ca-3"])), @"
     statefulset/ca in shop: 3/3 ready; pod/ca-2 has an unknown role
-
-    WARNING  pod/ca-2 has an unknown role: no response within 5s
-             - find the reason in the log of the database
-               kubectl logs ca-2 -c main -n shop --tail 50
-             - if it is only slow, pass `--probe-timeout 30s`
-
-    WARNING  keyspace k1 of statefulset/ca has replication factor 1
-             rows are unavailable while their node is down, and lost if its volume
-             is lost
-             - add replicas, unless the data can be created again
-
       engine    Cassandra 5.0.6 (image cassandra:5.0.6), cluster t, 2 of 3 nodes UN
                 in datacenter1
       storage   unknown whether volumes are pinned to nodes: no ordinal has a
@@ -204,6 +193,16 @@ fn a_ring_during_a_decommission() {
 
     NOTE  pod/ca-3 is leaving the ring (UL), 40% streamed
           do not add or remove nodes, and run no cleanup, until it finishes
+
+    WARNING  pod/ca-2 has an unknown role: no response within 5s
+             - find the reason in the log of the database
+               kubectl logs ca-2 -c main -n shop --tail 50
+             - if it is only slow, pass `--probe-timeout 30s`
+
+    WARNING  keyspace k1 of statefulset/ca has replication factor 1
+             rows are unavailable while their node is down, and lost if its volume
+             is lost
+             - add replicas, unless the data can be created again
     ");
 }
 
@@ -211,18 +210,6 @@ fn a_ring_during_a_decommission() {
 fn a_ring_after_a_decommission() {
     insta::assert_snapshot!(screen(&cassandra("left", &["ca-1", "ca-2", "ca-3"])), @"
     statefulset/ca in shop: 3/3 ready; pod/ca-3 is decommissioned
-
-    WARNING  pod/ca-3 is decommissioned: it runs but is not in the ring
-             it does not start again on the same volume; it can rejoin only with an
-             empty one
-             - find the reason in the log of the database
-               kubectl logs ca-3 -c main -n shop --tail 50
-
-    WARNING  keyspace k1 of statefulset/ca has replication factor 1
-             rows are unavailable while their node is down, and lost if its volume
-             is lost
-             - add replicas, unless the data can be created again
-
       engine    Cassandra 5.0.6 (image cassandra:5.0.6), cluster t, 2 of 2 nodes UN
                 in datacenter1
       storage   unknown whether volumes are pinned to nodes: no ordinal has a
@@ -239,6 +226,17 @@ fn a_ring_after_a_decommission() {
 
     (1) keyspace k1 would lose quorum: 0 of 1 replica would remain
     (2) keyspaces k2 and shop would lose quorum: 1 of 2 replicas would remain
+
+    WARNING  pod/ca-3 is decommissioned: it runs but is not in the ring
+             it does not start again on the same volume; it can rejoin only with an
+             empty one
+             - find the reason in the log of the database
+               kubectl logs ca-3 -c main -n shop --tail 50
+
+    WARNING  keyspace k1 of statefulset/ca has replication factor 1
+             rows are unavailable while their node is down, and lost if its volume
+             is lost
+             - add replicas, unless the data can be created again
     ");
 }
 
@@ -286,18 +284,6 @@ fn a_cluster_with_relocating_shards() {
     insta::assert_snapshot!(screen(&opensearch("draining", &["os-1", "os-3"])), @"
     statefulset/os in shop: 3/3 ready; excludes os-3 from shard allocation
       (transient cluster.routing.allocation.exclude._name)
-
-    WARNING  statefulset/os excludes os-3 from shard allocation (transient
-             cluster.routing.allocation.exclude._name)
-             expected during maintenance; if forgotten, nodes stay empty and missing
-             copies are not rebuilt
-             - reset the setting when the maintenance is over
-
-    WARNING  pod/os-2 has an unknown role: no response within 5s
-             - find the reason in the log of the database
-               kubectl logs os-2 -c main -n shop --tail 50
-             - if it is only slow, pass `--probe-timeout 30s`
-
       engine    OpenSearch 2.19.1 (image opensearch:2.19.1), cluster t green,
                 elected cluster manager os-1, 3 nodes, 12 shards
       storage   unknown whether volumes are pinned to nodes: no ordinal has a
@@ -315,6 +301,17 @@ fn a_cluster_with_relocating_shards() {
 
     (1) 2 shards are relocating to other nodes
     (2) cluster role unknown (no response within 5s)
+
+    WARNING  statefulset/os excludes os-3 from shard allocation (transient
+             cluster.routing.allocation.exclude._name)
+             expected during maintenance; if forgotten, nodes stay empty and missing
+             copies are not rebuilt
+             - reset the setting when the maintenance is over
+
+    WARNING  pod/os-2 has an unknown role: no response within 5s
+             - find the reason in the log of the database
+               kubectl logs os-2 -c main -n shop --tail 50
+             - if it is only slow, pass `--probe-timeout 30s`
     ");
 }
 
@@ -322,20 +319,6 @@ fn a_cluster_with_relocating_shards() {
 fn a_cluster_with_a_node_down() {
     insta::assert_snapshot!(screen(&opensearch("one-down", &["os-1", "os-2"])), @"
     statefulset/os in shop: 3/3 ready; cluster health of statefulset/os is yellow
-
-    WARNING  cluster health of statefulset/os is yellow: 4 of 12 shards unassigned,
-             0 initializing
-             shards have fewer copies than configured: losing another node can lose
-             data
-             - `GET _cluster/allocation/explain` shows the reason
-             - after correcting it, run `POST _cluster/reroute?retry_failed=true`;
-               allocating an empty or stale primary loses data
-
-    WARNING  pod/os-3 has an unknown role: no response within 5s
-             - find the reason in the log of the database
-               kubectl logs os-3 -c main -n shop --tail 50
-             - if it is only slow, pass `--probe-timeout 30s`
-
       engine    OpenSearch 2.19.1 (image opensearch:2.19.1), cluster t yellow,
                 elected cluster manager os-1, 2 nodes, 8 shards
       storage   unknown whether volumes are pinned to nodes: no ordinal has a
@@ -356,6 +339,19 @@ fn a_cluster_with_a_node_down() {
     (3) 1 of 3 voters would remain; a quorum needs 2
     (4) shard idx[2] would have no available copy
     (5) cluster role unknown (no response within 5s)
+
+    WARNING  cluster health of statefulset/os is yellow: 4 of 12 shards unassigned,
+             0 initializing
+             shards have fewer copies than configured: losing another node can lose
+             data
+             - `GET _cluster/allocation/explain` shows the reason
+             - after correcting it, run `POST _cluster/reroute?retry_failed=true`;
+               allocating an empty or stale primary loses data
+
+    WARNING  pod/os-3 has an unknown role: no response within 5s
+             - find the reason in the log of the database
+               kubectl logs os-3 -c main -n shop --tail 50
+             - if it is only slow, pass `--probe-timeout 30s`
     ");
 }
 
@@ -363,18 +359,6 @@ fn a_cluster_with_a_node_down() {
 fn a_cluster_without_a_quorum() {
     insta::assert_snapshot!(screen(&opensearch("no-quorum", &["os-1"])), @"
     statefulset/os in shop: 3/3 ready; NO LEADER
-
-    CRITICAL  the only node of statefulset/os that responded has no elected cluster
-              manager
-              nothing can be written without a quorum of voting nodes
-              - bring back a majority of the voting members, and check the network
-                between them; do not delete their PVCs
-
-    WARNING   pods os-2 and os-3 have an unknown role: no response within 5s
-              - find the reason in the log of the database
-                kubectl logs os-2 -c main -n shop --tail 50
-              - if it is only slow, pass `--probe-timeout 30s`
-
       engine    OpenSearch 2.19.1 (image opensearch:2.19.1), roles unknown: not
                 reported by os-2 and os-3, cluster t
       storage   unknown whether volumes are pinned to nodes: no ordinal has a
@@ -391,6 +375,17 @@ fn a_cluster_without_a_quorum() {
 
     (1) it has no elected master: its data may differ from that of the other nodes
     (2) cluster role unknown (no response within 5s)
+
+    CRITICAL  the only node of statefulset/os that responded has no elected cluster
+              manager
+              nothing can be written without a quorum of voting nodes
+              - bring back a majority of the voting members, and check the network
+                between them; do not delete their PVCs
+
+    WARNING   pods os-2 and os-3 have an unknown role: no response within 5s
+              - find the reason in the log of the database
+                kubectl logs os-2 -c main -n shop --tail 50
+              - if it is only slow, pass `--probe-timeout 30s`
     ");
 }
 

@@ -37,7 +37,6 @@ fn a_healthy_database_at_80_columns() {
     db-2   yes     replica   18Mi 4s   0 (0)      data-db-2   12%    node-3   yes
 
     (1) primary: writes stop until another member is promoted
-        kubectl stateful promote db -n shop
     ");
 }
 
@@ -57,7 +56,6 @@ fn a_healthy_database_at_160_columns() {
     db-2   yes     replica   18Mi 4s   0 (0)      data-db-2   12%    20Gi   node-3   c      pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11   yes
 
     (1) primary: writes stop until another member is promoted
-        kubectl stateful promote db -n shop
     ");
 }
 
@@ -79,7 +77,6 @@ fn a_healthy_database_in_colour() {
     db-2   yes     replica   18Mi 4s   0 (0)      data-db-2   12%    node-3   ^[38;5;28myes^[0m
 
     ^[2m(1) ^[0mprimary: writes stop until another member is promoted
-        ^[38;5;32mkubectl stateful promote db -n shop^[0m
     ");
 }
 
@@ -99,7 +96,6 @@ fn a_healthy_database_through_a_pipe() {
     db-2   yes     replica   18Mi 4s   0 (0)      data-db-2   12%    20Gi   node-3   c      yes
 
     (1) primary: writes stop until another member is promoted
-        kubectl stateful promote db -n shop
     ");
 }
 
@@ -129,18 +125,6 @@ fn a_broken_database_at_80_columns() {
     insta::assert_snapshot!(screen(&reports::broken(), AT_80), @"
     statefulset/db in shop: 2/3 ready; NO PRIMARY; node/node-1 has been NotReady for
       5m
-
-    CRITICAL  node/node-1 has been NotReady for 5m
-              the data of db-0 is on a local volume of this node
-              leads to: statefulset/db has no primary
-              - fail over; the data loss is shown before you confirm
-                kubectl stateful promote db --failover -n shop
-              - bring the node back
-
-    WARNING   pvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2
-              db-3 would start with this old data after a scale-up
-              kubectl delete pvc data-db-3 -n shop
-
       engine    PostgreSQL 15.18 (image postgres:15), timeline 4
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 2/3 names resolve
@@ -161,6 +145,17 @@ fn a_broken_database_at_80_columns() {
     data-db-3      12%    20Gi   node-2   pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11
 
     NOTE  all volumes are in zone b
+
+    CRITICAL  node/node-1 has been NotReady for 5m
+              the data of db-0 is on a local volume of this node
+              leads to: statefulset/db has no primary
+              - fail over; the data loss is shown before you confirm
+                kubectl stateful promote db --failover -n shop
+              - bring the node back
+
+    WARNING   pvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2
+              db-3 would start with this old data after a scale-up
+              kubectl delete pvc data-db-3 -n shop
     ");
 }
 
@@ -170,18 +165,6 @@ fn a_broken_database_in_colour() {
     insta::assert_snapshot!(visible(&screen(&reports::broken(), coloured)), @"
     ^[1mstatefulset/db in shop: 2/3 ready; NO PRIMARY; node/node-1 has been NotReady for^[0m
       ^[1m5m^[0m
-
-    ^[1m^[31mCRITICAL  ^[0mnode/node-1 has been NotReady for 5m
-    ^[2m          ^[0m^[2mthe data of db-0 is on a local volume of this node^[0m
-    ^[2m          leads to: ^[0m^[2mstatefulset/db has no primary^[0m
-              - fail over; the data loss is shown before you confirm
-                ^[38;5;32mkubectl stateful promote db --failover -n shop^[0m
-              - bring the node back
-
-    ^[38;5;136mWARNING   ^[0mpvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2
-    ^[2m          ^[0m^[2mdb-3 would start with this old data after a scale-up^[0m
-              ^[38;5;32mkubectl delete pvc data-db-3 -n shop^[0m
-
     ^[2m  engine    ^[0mPostgreSQL 15.18 (image postgres:15), timeline 4
     ^[2m  storage   ^[0mfast-local, pinned to nodes; PVCs kept on scale-down and deletion
     ^[2m  network   ^[0mordinals 0-2, service/db: 2/3 names resolve
@@ -202,6 +185,17 @@ fn a_broken_database_in_colour() {
     data-db-3      12%    20Gi   node-2   pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11
 
     ^[2mNOTE  ^[0mall volumes are in zone b
+
+    ^[1m^[31mCRITICAL  ^[0mnode/node-1 has been NotReady for 5m
+    ^[2m          ^[0m^[2mthe data of db-0 is on a local volume of this node^[0m
+    ^[2m          leads to: ^[0m^[2mstatefulset/db has no primary^[0m
+              - fail over; the data loss is shown before you confirm
+                ^[38;5;32mkubectl stateful promote db --failover -n shop^[0m
+              - bring the node back
+
+    ^[38;5;136mWARNING   ^[0mpvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2
+    ^[2m          ^[0m^[2mdb-3 would start with this old data after a scale-up^[0m
+              ^[38;5;32mkubectl delete pvc data-db-3 -n shop^[0m
     ");
 }
 
@@ -209,18 +203,6 @@ fn a_broken_database_in_colour() {
 fn a_broken_database_with_everything() {
     insta::assert_snapshot!(status::render(&[reports::broken()], WIDE, &AT_160), @"
     statefulset/db in shop: 2/3 ready; NO PRIMARY; node/node-1 has been NotReady for 5m
-
-    CRITICAL  node/node-1 has been NotReady for 5m [node-not-ready]
-              the data of db-0 is on a local volume of this node
-              leads to: statefulset/db has no primary: none of its 2 members accepts writes [no-primary]
-              - fail over; the data loss is shown before you confirm
-                kubectl stateful promote db --failover -n shop
-              - bring the node back
-
-    WARNING   pvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2 [pvc-orphaned]
-              db-3 would start with this old data after a scale-up
-              kubectl delete pvc data-db-3 -n shop
-
       engine    PostgreSQL 15.18 (image postgres:15), timeline 4
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 2/3 names resolve
@@ -241,6 +223,17 @@ fn a_broken_database_with_everything() {
     data-db-3      12%    20Gi   node-2   fast-local   RWO      Delete    pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11
 
     NOTE  all volumes are in zone b [volumes-in-one-zone]
+
+    CRITICAL  node/node-1 has been NotReady for 5m [node-not-ready]
+              the data of db-0 is on a local volume of this node
+              leads to: statefulset/db has no primary: none of its 2 members accepts writes [no-primary]
+              - fail over; the data loss is shown before you confirm
+                kubectl stateful promote db --failover -n shop
+              - bring the node back
+
+    WARNING   pvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2 [pvc-orphaned]
+              db-3 would start with this old data after a scale-up
+              kubectl delete pvc data-db-3 -n shop
     ");
 }
 
@@ -355,7 +348,6 @@ fn a_statefulset_during_a_scale_down_and_a_rollout() {
     db-3  yes, out of range  quorum replica  300B 0.1s  data-db-3  node-1  yes
 
     (1) primary: writes stop until another member is promoted
-        kubectl stateful promote db -n shop
     ");
 }
 
@@ -385,7 +377,6 @@ fn twelve_ordinals_stay_in_order() {
     db-11  yes    replica  0B 0s    0 (0)     data-db-11  12%   node-3  yes
 
     (1) primary: writes stop until another member is promoted
-        kubectl stateful promote db -n shop
     ");
 }
 
@@ -413,7 +404,6 @@ fn long_names_are_abbreviated_before_the_role_is_left_out() {
     …nce-thought-to-be-a-good-name-2   yes     replica   18Mi 4s   yes
 
     (1) primary: writes stop until another member is promoted
-        kubectl stateful promote db -n shop
     ");
 }
 
@@ -423,13 +413,6 @@ fn text_from_the_cluster_cannot_control_the_terminal() {
     statefulset/db in shop: 2/3 ready; db-1 は応答しませんデータベースシステムは起動
       処理中ですしばらくしてからもう一度試してください致命的エラー 🐘🔥 and
       \u{202e}desrever\u{202c}, then\u{200b}nothing
-
-    WARNING  db-1 は応答しませんデータベースシステムは起動処理中ですしばらくしてから
-             もう一度試してください致命的エラー 🐘🔥 and \u{202e}desrever\u{202c},
-             then\u{200b}nothing
-             \u{1b}[31mred\u{1b}[0m \u{9b}2J
-             kubectl logs db-1 -n shop\u{1b}[A
-
       engine    PostgreSQL 15.18 (image postgres:15), primary db-0, timeline 4
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 3/3 names resolve
@@ -443,8 +426,13 @@ fn text_from_the_cluster_cannot_control_the_terminal() {
     db-2  no (2)  replica  18Mi 4s  0 (0)     data-db-2  12%   node-3  yes
 
     (1) primary: writes stop until another member is promoted
-        kubectl stateful promote db -n shop
     (2) Readiness probe failed: \u{1b}[2J\u{1b}]0;owned\u{7} 😀
+
+    WARNING  db-1 は応答しませんデータベースシステムは起動処理中ですしばらくしてから
+             もう一度試してください致命的エラー 🐘🔥 and \u{202e}desrever\u{202c},
+             then\u{200b}nothing
+             \u{1b}[31mred\u{1b}[0m \u{9b}2J
+             kubectl logs db-1 -n shop\u{1b}[A
     ");
 }
 
