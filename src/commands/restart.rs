@@ -33,7 +33,7 @@ const SHOWN_LINES: usize = 5;
   # Restart one member
   kubectl stateful restart db-1
 
-  # Restart a primary that has no replica
+  # Restart a primary that cannot switch over
   kubectl stateful restart db --allow downtime")]
 pub struct RestartArgs {
     /// The StatefulSet, or the pod of one member: NAME, sts/NAME or pod/NAME

@@ -14,7 +14,7 @@ const MAX_REASON_CHARS: usize = 160;
 pub(crate) fn stdout_of<'a>(outputs: &[&'a ProbeOutput], pod: &Pod, id: &str) -> Result<&'a str, String> {
     let is_match = |output: &&&ProbeOutput| output.pod.0 == pod.meta.name && output.id == id;
     match outputs.iter().find(is_match).map(|output| &output.answer) {
-        None => Err("not queried".to_owned()),
+        None => Err("no result".to_owned()),
         Some(Answer::Failed(why)) => Err(one_line(why)),
         Some(Answer::Ended { exit_code: 0, stdout, .. }) => Ok(stdout),
         Some(Answer::Ended { exit_code, stderr, .. }) => Err(error_text(*exit_code, stderr)),
@@ -105,7 +105,7 @@ mod tests {
     fn a_pod_without_output_was_not_queried() {
         let mut other = exited(0, "{}", "");
         other.pod = "db-1".into();
-        assert_eq!(read(&other), Err("not queried".to_owned()));
+        assert_eq!(read(&other), Err("no result".to_owned()));
     }
 
     #[test]

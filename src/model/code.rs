@@ -253,6 +253,8 @@ pub enum Code {
     SwitchoverScheduled,
     /// WAL archiving fails, and WAL accumulates.
     ArchivingFails,
+    /// The transactions on a primary are read-only by default.
+    PrimaryReadOnly,
     /// Prepared transactions were neither committed nor rolled back.
     PreparedTransactions,
     /// A run of this program did not end.

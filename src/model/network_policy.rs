@@ -12,7 +12,7 @@ type Labels = BTreeMap<String, String>;
 /// The only label of a namespace that is known without reading it.
 const NAMESPACE_LABEL: &str = "kubernetes.io/metadata.name";
 
-/// The usual port of the cluster's DNS pods, and that of OpenShift.
+/// The usual port of the cluster's DNS pods, and that of Red Hat's distribution.
 const DNS_PORTS: [u16; 2] = [53, 5353];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -146,3 +146,10 @@ pub struct Event {
     /// How often it has happened; 0 if that was not recorded.
     pub count: u32,
 }
+
+impl Event {
+    /// Whether its PVC waits only for its pod: first for its creation, then for its node.
+    pub fn is_waiting_for_pod(&self) -> bool {
+        matches!(self.reason.as_str(), "WaitForFirstConsumer" | "WaitForPodScheduled")
+    }
+}

@@ -358,6 +358,9 @@ pub struct VolumeUsage {
     pub seconds_until_full: Option<u64>,
 }
 
+/// In a shorter time, one new WAL file looks like a trend.
+const MIN_TREND_SECONDS: u64 = 300;
+
 impl VolumeUsage {
     /// Whether the file system is much larger than a PVC of this size, which is then only a directory on it.
     pub fn is_node_disk(&self, claim_bytes: u64) -> bool {
@@ -371,7 +374,9 @@ impl VolumeUsage {
 
     /// The seconds until it is full, at the rate since an earlier measurement; `None` if it has not grown.
     pub fn extrapolate(&self, earlier: &Self) -> Option<u64> {
-        let seconds = u64::try_from(self.at?.duration_since(earlier.at?).as_secs()).ok().filter(|time| *time > 0)?;
+        let seconds = u64::try_from(self.at?.duration_since(earlier.at?).as_secs())
+            .ok()
+            .filter(|time| *time >= MIN_TREND_SECONDS)?;
         let free = self.usable_bytes().saturating_sub(self.used_bytes);
         free.saturating_mul(seconds).checked_div(self.used_bytes.checked_sub(earlier.used_bytes)?)
     }

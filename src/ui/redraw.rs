@@ -76,7 +76,7 @@ fn visible_lines(screen: &str, columns: usize, rows: usize) -> (Vec<&str>, usize
     let max_width = rows.saturating_sub(1).max(1);
     let mut used = 0;
     for (at, line) in lines.iter().enumerate() {
-        used += text::rows(line, columns);
+        used += text::rows(&anstream::adapter::strip_str(line).to_string(), columns);
         if used > max_width {
             return (lines[..at].to_vec(), lines.len() - at);
         }

@@ -17,7 +17,7 @@ enum Part {
     After,
 }
 
-/// Writes a line for each phase, with the numbers of its steps. A step that cannot be undone always has its own.
+/// Writes a line for each phase, with the numbers of its steps. A step that has no reversal always has its own.
 pub(super) fn write_phases(out: &mut String, plan: &Plan, screen: &Screen) {
     let phases = phases(plan);
     let numbers = |steps: &Range<usize>| match steps.len() {
@@ -43,7 +43,7 @@ fn phases(plan: &Plan) -> Vec<(Range<usize>, String)> {
     let mut phases = Vec::new();
     for steps in steps.chunk_by(|(one, _), (next, _)| part(*one) == part(*next)) {
         let first = steps[0].0;
-        let is_routine = steps.len() > 1 && steps.iter().all(|(_, step)| !step.undo.is_final());
+        let is_routine = steps.len() > 1 && steps.iter().all(|(_, step)| !matches!(step.undo, Undo::Impossible { .. }));
         match part(first).and_then(|part| title(plan, part)).filter(|_| is_routine) {
             Some(title) => phases.push((first..first + steps.len(), title)),
             None => phases.extend(steps.iter().map(|(at, step)| (*at..at + 1, super::plan::describe(step)))),
@@ -77,6 +77,16 @@ fn title(plan: &Plan, part: Part) -> Option<String> {
         (Goal::Migrate { pod, .. }, Part::After) if has_new_volumes => {
             format!("let {pod} rejoin, and keep the old volumes")
         }
+        (Goal::Migrate { pod, empty: true, .. }, Part::During) => {
+            format!("stop {pod}, and start it on the new volumes")
+        }
+        (Goal::Promote { from: Some(from), .. }, Part::Before) if plan.absent.iter().any(|one| one.is_fenced) => {
+            format!("fence {from}, keep its volumes, and prepare the promotion")
+        }
+        // Otherwise these steps also discard data of the old primary.
+        (Goal::Promote { from: Some(_), to, .. }, Part::After) if !plan.absent.is_empty() => {
+            format!("let the remaining members follow {to}, and finish")
+        }
         _ => return None,
     })
 }
@@ -85,6 +95,12 @@ fn title(plan: &Plan, part: Part) -> Option<String> {
 pub(super) fn write_consequences(out: &mut String, plan: &Plan, screen: &Screen) {
     let mut lines = cost(plan);
     lines.extend(plan.steps().zip(1..).find_map(|(step, number): (_, usize)| match &step.undo {
+        // An engine words its way back for a plain switchover.
+        Undo::PointOfNoReturn { .. }
+            if matches!(plan.goal, Goal::Exchange { .. } | Goal::Promote { failover: true, .. }) =>
+        {
+            Some(("no undo", format!("after step {number}")))
+        }
         Undo::PointOfNoReturn { why, .. } => Some(("no undo", format!("after step {number}; {why}"))),
         Undo::Impossible { why } => Some(("no undo", format!("of step {number}: {why}"))),
         Undo::Reverse(_) | Undo::NotNeeded { .. } => None,

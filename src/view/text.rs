@@ -125,9 +125,9 @@ fn split_at_width(text: &str, columns: usize) -> (&str, &str) {
     (text, "")
 }
 
-/// The rows that a line, which may have colours, takes on a terminal with so many columns.
+/// The rows that a line takes on a terminal with so many columns.
 pub fn rows(line: &str, columns: usize) -> usize {
-    width(&anstream::adapter::strip_str(line).to_string()).div_ceil(columns.max(1)).max(1)
+    width(line).div_ceil(columns.max(1)).max(1)
 }
 
 #[cfg(test)]

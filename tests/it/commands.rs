@@ -124,10 +124,11 @@ fn invalid_names() {
     error: `sts/` is not a valid name of a StatefulSet
     hint: valid names have only lower-case letters, digits, dashes and dots; `kubectl stateful status` lists them
     ");
-    assert_snapshot!(output_of(&["report", "pod/db-0"]), @"
+    assert_snapshot!(output_of(&["report", "job/db"]), @"
     exit code 2
     --- stderr
-    error: no cluster is configured: there is no kubeconfig file; set --kubeconfig or $KUBECONFIG
+    error: job/db is not a StatefulSet
+    hint: pass a StatefulSet: NAME, sts/NAME or statefulset/NAME
     ");
     assert_snapshot!(output_of(&["status", "db", "-A"]), @"
     exit code 2

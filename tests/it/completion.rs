@@ -72,7 +72,7 @@ fn scripts_are_valid_in_their_shells() {
 
 const ALL: [&str; 19] = [
     "status",
-    "snapshot",
+    "report",
     "scale-down",
     "scale-up",
     "promote",

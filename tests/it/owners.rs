@@ -172,6 +172,6 @@ fn operators_without_statefulsets_are_reported_with_their_command() {
     let events = "Strimzi runs events without a StatefulSet: `kubectl get kafka events -n shop`";
     assert_eq!(pods_only_operator_hints(&pods, None), [pg, events]);
     let message = not_found_message(&"pg".into(), &Scope::One("shop".into()), &[], &pods);
-    assert_eq!(message, format!("statefulset/pg not found in namespace shop; there are no StatefulSets; {pg}"));
+    assert_eq!(message, format!("statefulset/pg not found in namespace shop; {pg}"));
     assert_eq!(pods_only_operator_hints(&pods, Some("db")), [] as [&str; 0]);
 }

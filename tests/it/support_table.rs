@@ -108,7 +108,10 @@ fn the_readme_promises_changes_without_a_flag_only_for_verified_engines() {
     for engine in ENGINES.iter().filter(|engine| !engine.is_generic()) {
         let lists =
             |line: &&str| line.split(['|', ',']).any(|name| engine.title.split(", ").next() == Some(name.trim()));
-        let line = table(&readme).into_iter().find(lists).unwrap_or_else(|| panic!("{} is missing", engine.title));
+        let line = table(readme.split_once("## What works").unwrap().1)
+            .into_iter()
+            .find(lists)
+            .unwrap_or_else(|| panic!("{} is missing", engine.title));
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
         let can_promote = engine.promoter.is_some()
             || !matches!(engine.leader_transfer, LeaderTransfer::Unknown | LeaderTransfer::Manual(_));

@@ -27,9 +27,8 @@ fn drained_node_is_decommissioned_before_removal() {
         section(&recording, &format!("cassandra-{word}")).map_or_else(|| fails("not recorded"), prints)
     });
     let output = scene.run(&["scale-down", "ca", "--replicas", "1", "--dry-run", "-o", "json"]);
-    let steps =
-        serde_json::from_str::<Value>(&output.stdout).ok().and_then(|plan| steps_of(&plan).as_array().map(Vec::len));
+    let steps = || steps_of(&serde_json::from_str::<Value>(&output.stdout).unwrap()).as_array().unwrap().len();
     // With a single step, the StatefulSet is scaled without a decommission.
-    let is_fixed = output.code == Some(4) || steps.is_some_and(|steps| steps > 1);
+    let is_fixed = output.code == Some(4) || steps() > 1;
     assert!(is_fixed, "a drained node counts as decommissioned: {output:?}");
 }

@@ -51,7 +51,7 @@ fn output_of_kubectl_is_read_as_json_as_yaml_and_from_a_directory() {
         let file = format!("{format}/objects.{format}");
         let kinds = "sts,pods,pvc,pdb,svc,endpointslices";
         scene.shell(&format!("mkdir {format} && kubectl get {kinds} -n shop -o {format} > {file}")).expect_exit(0);
-        assert_shows_statefulset(&scene, &file, "PVs, nodes unknown");
+        assert_shows_statefulset(&scene, &file, "PVs, nodes, time unknown");
         scene.shell(&format!("kubectl get pv,nodes,sc -o {format} > {format}/cluster.{format}")).expect_exit(0);
         assert_shows_statefulset(&scene, format, "ZONE");
     }

@@ -196,6 +196,7 @@ impl ServerState {
                 let refused = self.missing_permission(vec![Permission::new(verb, group, resource, subresource)]);
                 return Some(Ok(json!({"status": {"allowed": refused.is_none()}})));
             }
+            path if path.contains("/namespaces/empty/") => return Some(Ok(json!({"metadata": {}, "items": []}))),
             path => {
                 if let Some(kinds) = discovery::discover(path) {
                     return Some(Ok(kinds));

@@ -312,7 +312,16 @@ impl<'s, 'a> Causes<'s, 'a> {
                     })
                 }),
             Code::MemberDown => stopped().or_else(|| self.any(NETWORK)).or_else(|| pod(MEMBER)),
-            Code::ReplicaDisconnected | Code::LagHigh => pod(REPLICATION)
+            _ => return self.of_replication(finding, ordinal),
+        };
+        cause.map(|cause| vec![cause])
+    }
+
+    /// Explains a finding about the role or the replication of an ordinal.
+    fn of_replication(&self, finding: &Finding, ordinal: &OrdinalContext<'a>) -> Explanation<'s> {
+        let cause = match finding.code {
+            Code::ReplicaDisconnected | Code::LagHigh => self
+                .about(&(&ordinal.name).into(), REPLICATION)
                 // A full sync needs a snapshot on the disk of the primary.
                 .or_else(|| self.about(&(&self.topology.primaries().next()?.pod).into(), &[Code::PersistenceFails]))
                 .or_else(|| self.any(&[Code::PrimaryBehind, Code::SeparateCluster]))
@@ -324,6 +333,10 @@ impl<'s, 'a> Causes<'s, 'a> {
                 return self.of_each(|other| other.name != ordinal.name && !other.is_ready());
             }
             Code::SlotInactive => return self.of_inactive_slots(ordinal),
+            // A switchover makes the old primary read-only.
+            Code::PrimaryReadOnly => {
+                self.any(&[Code::UnfinishedRun, Code::RunLeftover, Code::StalePrimary, Code::TwoPrimaries])
+            }
             Code::ErrantTransactions => self.any(&[Code::PrimaryBehind]),
             // Reconnecting it could overwrite its data.
             Code::MemberNotServing => self.any(&[Code::PrimaryBehind, Code::SeparateCluster]),

@@ -15,6 +15,9 @@ const MOUNT_TIMEOUT: &str = "Unable to attach or mount volumes";
 /// Events that only repeat the status of their pod.
 const IN_STATUS: [&str; 3] = ["BackOff", "FailedScheduling", "NodeNotReady"];
 
+/// Events that are over once a container has started.
+const BEFORE_START: [&str; 3] = ["FailedAttachVolume", "FailedMount", "FailedCreatePodSandBox"];
+
 const PROBE_FAILED: &str = "probe failed";
 
 /// How many events a finding quotes, each with another reason.
@@ -98,10 +101,14 @@ fn repeats(evidence: &str, quote: &str) -> bool {
 
 fn recent_warnings<'a>(index: &Index<'a>, pod: &'a Pod) -> impl Iterator<Item = &'a Event> {
     let ready_since = pod.condition("Ready").filter(|_| pod.is_ready()).and_then(|ready| ready.since);
+    let has_run =
+        |one: &ContainerState| if let Phase::Running { since } = one.now { since } else { state::last_end(one)?.at };
+    let last_run = pod.container_states.iter().filter_map(has_run).max();
     let is_new = |event: &&Event| {
         event.severity == "Warning"
             && !IN_STATUS.contains(&event.reason.as_str())
             && !event.message.starts_with(MOUNT_TIMEOUT)
+            && (event.last_seen >= last_run || !BEFORE_START.contains(&event.reason.as_str()))
             && event.last_seen >= ready_since
             && index.seconds_since(event.last_seen).is_none_or(|age| age <= RECENT_RESTART_SECONDS)
     };

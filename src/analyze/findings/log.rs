@@ -67,6 +67,7 @@ const RECOVERED: &[&str] = &[
     "startup complete",
     "finished with success",
     "binding to port",
+    "started streaming",
 ];
 
 /// Errors that probes and clients get, or cause.
@@ -202,7 +203,7 @@ impl Log {
                 }
                 Some(last) if line.contains("DETAIL:") => last.extend(line.find(" DETAIL:").map(|at| &line[at..])),
                 Some(last) if last.trim_end().ends_with(':') && Level::of_line(&line).is_none() => {
-                    last.extend([" ", line.trim()])
+                    last.extend([" ", line.trim()]);
                 }
                 _ => lines.push(line),
             }
@@ -229,11 +230,23 @@ impl Log {
         );
         let recovery = self.0.iter().rposition(|one| RECOVERED.iter().any(|text| one.lower.contains(text)));
         self.0.drain(..recovery.unwrap_or(0));
+        self.forget_replaced_errors();
         let recent = self.0.len().saturating_sub(3 * LAST_MESSAGES);
         let lasts =
             |(at, one): &(usize, Message)| one.level > Level::Info && (*at >= recent || counts[&one.shape()] > 1);
         let lasting = Self(self.0.into_iter().enumerate().filter(lasts).map(|(_, one)| one).collect());
         lasting.reason_of_exit(engine).or(last)
+    }
+
+    /// A loop that fails with another error now has got past the earlier one.
+    fn forget_replaced_errors(&mut self) {
+        let errors = self.0.iter().filter(|one| one.level >= Level::Error).map(Message::shape).collect_vec();
+        let Some(third_last) = errors.iter().positions(|shape| Some(shape) == errors.last()).nth_back(2) else {
+            return;
+        };
+        let (earlier, present) = errors.split_at(third_last);
+        let replaced = earlier.iter().duplicates().filter(|shape| !present.contains(shape)).collect_vec();
+        self.0.retain(|one| !replaced.contains(&&one.shape()));
     }
 
     /// The first of the last errors, unless their cause is known. A wrapper often reports only that its server has failed.
@@ -357,6 +370,12 @@ mod tests {
         let trouble = |log: String| Log::parse(&log).lasting_trouble("postgres", false).unwrap().excerpt();
         let round = format!("ERROR: no space left\n{}", "LOG: fine\n".repeat(20));
         assert_eq!([trouble(round.repeat(2)), trouble(round)], ["ERROR: no space left", "LOG: fine"]);
+    }
+
+    #[test]
+    fn a_repeated_error_is_over_when_another_one_has_taken_its_place() {
+        let log = "FATAL: password authentication failed\n".repeat(3) + &"FATAL: the slot is gone\n".repeat(3);
+        assert_eq!(Log::parse(&log).lasting_trouble("postgres", false).unwrap().excerpt(), "FATAL: the slot is gone");
     }
 
     #[test]

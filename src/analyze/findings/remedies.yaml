@@ -78,7 +78,7 @@
     - stop the clients, dump the new data, and look for the old data on the volume; do not delete the PVC
 - codes: [volumes-in-one-zone, node-shared, zone-shared]
   options:
-    - move members elsewhere with `migrate`, and add anti-affinity to the template
+    - move members elsewhere with `migrate`, and require anti-affinity in the template
 
 # Pods
 
@@ -169,6 +169,9 @@
   options:
     - find the error in its log => logs {pod} -c {logs} -n {ns} --tail 50
     - do not restart it before it has saved its data
+- codes: [primary-read-only]
+  options:
+    - unless that is intended, run `ALTER SYSTEM RESET default_transaction_read_only` there, then reload
 - codes: [archiving-fails]
   options:
     - repair the target or the credentials of `archive_command`; do not delete WAL files

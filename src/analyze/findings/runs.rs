@@ -38,6 +38,7 @@ const OF_MEMBERS: &[Code] = &[
 /// What a change of the primary causes for all members.
 const OF_PROMOTIONS: &[Code] = &[
     Code::NoPrimary,
+    Code::PrimaryReadOnly,
     Code::WritesToReplica,
     Code::WritesUnrouted,
     Code::FormerPrimary,

@@ -696,6 +696,11 @@
   options:
     - if the server works or is still starting, give the probe more time, or add a startup probe; otherwise mend what it reports => logs {pod} -c {logs} -n {ns} --previous
 - codes: [pod-restarting]
+  texts: [future log output will appear]
+  why: its error is in a log file on its volume, which cannot be read while the container is down
+  options:
+    - start it with `-c logging_collector=off`, or mount its PVC in another pod to read the file
+- codes: [pod-restarting]
   when: [sidecar]
   cause: has a sidecar that keeps failing
   why: the server itself works, so its data needs no repair

@@ -3,6 +3,8 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use super::Change;
 use crate::analyze::report::Report;
 use crate::analyze::{Analysis, Criteria};
@@ -12,7 +14,7 @@ use crate::execute::StopReason;
 use crate::execute::effects::statefulset;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalError, Journals};
-use crate::model::{HELPER_LABEL, Snapshot};
+use crate::model::{HELPER_LABEL, Pod, Snapshot};
 use crate::phrase;
 use crate::plan::{Amount, Effect, Event, Goal, JournalEvent, Plan, Progress as StepProgress, Run, Stage, WorkloadRef};
 use crate::planner::Refusal;
@@ -21,6 +23,9 @@ use crate::view::{Screen, event, plan, refusal, restart};
 
 /// Without a terminal, a rolling restart reports only longer waits.
 pub(super) const BRIEF_WAIT: Duration = Duration::from_secs(10);
+
+/// A little more than the default period of a probe.
+const PROBE_PERIOD: Duration = Duration::from_secs(12);
 
 /// What the last line about a wait has said. Without a terminal, only a change gets a new line.
 #[derive(Clone, PartialEq, Eq)]
@@ -127,13 +132,29 @@ impl Change<'_> {
         ui.print_stderr(&plan::notes(if is_new { &plan.notes } else { &plan.cleanup_notes }, &ui.stderr_screen()));
         if ui.shows_progress() && plan.part_of.is_none() && !matches!(plan.goal, Goal::Snapshot | Goal::ReadPositions) {
             let criteria = Criteria { max_lag_bytes: plan.max_lag_bytes, engine: Some(plan.engine.clone()) };
-            match PlanInput::of(plan).read(self.context, self.cluster, &criteria).await {
+            match self.read_settled(plan, &criteria).await {
                 Ok(snapshot) => self.show_state(&snapshot, &criteria),
                 Err(failure) => ui.warn(&format!("the new state is unknown: {}", failure.message)),
             }
         }
         ui.print_stderr(&plan::ways_back(plan, &ui.stderr_screen()));
         Ok(())
+    }
+
+    /// Reads the database after a run. A member that serves again is ready only with its next readiness probe.
+    async fn read_settled(&self, plan: &Plan, criteria: &Criteria) -> Result<Snapshot, Failure> {
+        let deadline = Instant::now() + PROBE_PERIOD;
+        loop {
+            let snapshot = PlanInput::of(plan).read(self.context, self.cluster, criteria).await?;
+            let is_member = |pod: &&Pod| snapshot.workloads.iter().any(|set| set.has_member(&pod.meta.name));
+            if snapshot.pods.iter().filter(is_member).all(Pod::is_ready)
+                || !plan.absent.is_empty()
+                || Instant::now() >= deadline
+            {
+                return Ok(snapshot);
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
     }
 
     /// Shows a person the verdict and the members of the database.

@@ -33,7 +33,7 @@ pub(super) fn add(topology: &mut Topology, probed: &ProbedPod<'_>, probed_pods: 
             }
         }
     } else {
-        let why = probed_pods.iter().find_map(|other| other.details.description.why()).unwrap_or("not queried");
+        let why = probed_pods.iter().find_map(|other| other.details.description.why()).unwrap_or("no result");
         found.push(Rule::Health.unknown(format!("schema and replication are unknown ({why})")));
     }
     topology.objections.extend(found.into_iter().map(|one| one.about(probed.pod.name())));

@@ -213,7 +213,7 @@ fn a_pod_is_matched_by_host_id_before_its_address() {
     let status: Vec<_> = outputs.into_iter().filter(|output| output.id == "cassandra-status").collect();
     let topology = read(&ENGINE, &pods(), &status);
     assert_eq!((shown_states(&topology), roles(&topology)[1]), (vec![Some("UN"); 3], Some(Role::Peer)));
-    assert_eq!(blockers_of(&topology, "ca-1"), ["health? schema and replication are unknown (not queried)"]);
+    assert_eq!(blockers_of(&topology, "ca-1"), ["health? schema and replication are unknown (no result)"]);
     let topology = read(&ENGINE, &elsewhere, &status);
     assert_eq!(topology.members[0].role, Known::unknown("its host ID is unknown"));
 }

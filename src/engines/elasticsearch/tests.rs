@@ -66,7 +66,7 @@ fn while_shards_relocate_no_node_is_safe_to_stop() {
         "statefulset/db excludes os-3 from shard allocation (transient cluster.routing.allocation.exclude._name)";
     assert_eq!(findings_of(&topology), [(Severity::Warning, Code::ExclusionLeft, message)]);
     // os-2 was not queried: the node list of the master does not make its role known.
-    assert_eq!((topology.members[1].role.why(), shown_states(&topology)[1]), (Some("not queried"), None));
+    assert_eq!((topology.members[1].role.why(), shown_states(&topology)[1]), (Some("no result"), None));
 }
 
 #[test]
@@ -389,7 +389,7 @@ fn a_node_has_rejoined_when_it_responds_and_the_master_lists_it() {
         "the terminating pod does not count"
     );
     let others: Vec<ProbeOutput> = outputs_of(&["os-1", "os-3"]);
-    assert_eq!(evaluate(&others, false), Verdict::unknown("os-2 does not respond yet (not queried)"));
+    assert_eq!(evaluate(&others, false), Verdict::unknown("os-2 does not respond yet (no result)"));
     let mut isolated = others;
     isolated.push(probe_stdout(
         "os-2",

@@ -50,7 +50,7 @@ fn version_3_6_is_parsed_like_3_4() {
 fn with_one_member_down_no_other_is_safe_to_stop() {
     let topology = scene("one-down", &THREE, &["etcd-0", "etcd-1"]);
     assert_eq!(roles(&topology), [Some(Role::Peer), Some(Role::Peer), None]);
-    let why = "quorum? it is unknown whether etcd-2 (8f08624853ef1b88) is up (not queried)";
+    let why = "quorum? it is unknown whether etcd-2 (8f08624853ef1b88) is up (no result)";
     assert_eq!(blockers_of(&topology, "etcd-0"), [why]);
     let cluster = "cluster cd1e51cda44b860c, 2 of 3 voters up (1 unknown), leader etcd-1";
     assert_eq!(topology.cluster.as_deref(), Some(cluster));

@@ -205,5 +205,5 @@ fn a_member_is_removed_only_when_all_others_report_it() {
     assert_eq!(evaluate("unlisted", &outputs), "orders-mongo-0 still lists orders-mongo-2");
     let without = answers("removed", &[0, 1, 2]);
     assert_eq!(evaluate("unlisted", &without), "");
-    assert_eq!(evaluate("unlisted", &without[..1]), "orders-mongo-1 does not report its member list (not queried)");
+    assert_eq!(evaluate("unlisted", &without[..1]), "orders-mongo-1 does not report its member list (no result)");
 }

@@ -159,7 +159,7 @@ fn lag_is_unknown_without_a_primary() {
         assert_eq!(roles(&topology), [None, Some(Role::Replica), None], "{folder}");
         assert_eq!(topology.members[1].lag, Some(no_lag("no primary answered")), "{folder}");
         assert_eq!(topology.members[1].receiving, Some(Known::Value(false)), "{folder}");
-        assert_eq!(topology.members[0].role, Known::unknown("not queried"), "{folder}");
+        assert_eq!(topology.members[0].role, Known::unknown("no result"), "{folder}");
     }
 }
 

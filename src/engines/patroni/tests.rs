@@ -104,7 +104,7 @@ fn a_dead_member_is_unknown_although_patroni_lists_it_as_running() {
             .contains(r#""name": "pg-2", "role": "quorum_standby", "state": "running""#)
     );
     let topology = scene("died", &["pg-0", "pg-1"]);
-    let unresponsive = Member { slot: Some("pg_2".to_owned()), ..Member::unknown("pg-2".into(), "not queried") };
+    let unresponsive = Member { slot: Some("pg_2".to_owned()), ..Member::unknown("pg-2".into(), "no result") };
     assert_eq!(topology.members[2], unresponsive);
     assert_eq!(topology.sync, Some(rule("ANY 1 (\"pg-1\",\"pg-2\")", 1)));
     assert_eq!((findings(&topology), without_pod(&topology)), (vec![], Some(vec![])));
@@ -147,7 +147,7 @@ fn postgresql_decides_the_roles_not_patronis_list() {
     assert_eq!(roles(&topology), [Some(Role::Primary), Some(Role::Replica), None]);
     assert_eq!(topology.members[1].receiving, Some(Known::Value(false)));
     // pg-2 did not respond: it is unknown, although Patroni lists it as healthy.
-    assert_eq!(topology.members[2].role, Known::unknown("not queried"));
+    assert_eq!(topology.members[2].role, Known::unknown("no result"));
 }
 
 #[test]
@@ -209,7 +209,7 @@ fn a_patroni_that_does_not_respond_while_its_server_does_is_a_finding() {
 fn the_reason_for_an_unknown_role_includes_patronis_state() {
     let starting = document("patroni-on-replica").replace("\"state\": \"running\"", "\"state\": \"starting\"");
     let topology = read(&ENGINE, &[pod("pg-2")], &[probe_stdout("pg-2", "patroni", &format!("patroni {starting}\n"))]);
-    assert_eq!(topology.members[0].role, Known::unknown("not queried; Patroni reports state starting"));
+    assert_eq!(topology.members[0].role, Known::unknown("no result; Patroni reports state starting"));
 }
 
 #[test]

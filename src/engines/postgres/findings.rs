@@ -19,7 +19,10 @@ pub(super) fn server_findings(pod: &Pod, server: &Server) -> Vec<Finding> {
     if server.in_recovery {
         replay_delayed(pod, server).into_iter().collect()
     } else {
-        archiving_fails(pod, server).into_iter().chain(orphaned_prepared_transactions(pod, server)).collect()
+        [read_only, archiving_fails, orphaned_prepared_transactions]
+            .iter()
+            .filter_map(|rule| rule(pod, server))
+            .collect()
     }
 }
 
@@ -112,6 +115,14 @@ fn replay_delayed(pod: &Pod, server: &Server) -> Option<Finding> {
         )
         .why("the delay is configured; the replica must catch up before it can be promoted"),
     )
+}
+
+fn read_only(pod: &Pod, server: &Server) -> Option<Finding> {
+    (server.settings.default_transaction_read_only.as_deref() == Some("on")).then(|| {
+        Finding::new(Severity::Warning, Code::PrimaryReadOnly, pod, "is a read-only primary")
+            .evidence("default_transaction_read_only is on")
+            .why("clients cannot write")
+    })
 }
 
 /// A primary that fails to archive its WAL.

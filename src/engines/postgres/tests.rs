@@ -172,7 +172,7 @@ fn a_replica_that_does_not_respond_still_counts_as_synchronous() {
     let unresponsive =
         Member { sync: Some(SyncState::Quorum), slot: Some("db_1".to_owned()), ..Member::unknown("db-1".into(), why) };
     assert_eq!(topology.members[1], unresponsive);
-    assert_eq!(topology.members[2].role, Known::unknown("not queried"));
+    assert_eq!(topology.members[2].role, Known::unknown("no result"));
     assert_eq!(without_pod(&topology), Some(vec![]));
 }
 
@@ -274,7 +274,7 @@ fn a_lost_synchronous_standby_does_not_count_as_confirming() {
     let lost = probe_stdout("db-0", "postgres", &recorded("postgres/17/lost-db-0.json"));
     let topology = read(&ENGINE, &["db-0", "db-1"].map(pod), &[lost]);
     assert_eq!(topology.sync.map(|rule| (rule.wanted, rule.confirming)), Some((1, Known::Value(0))));
-    let unresponsive = Member { slot: Some("db_1".to_owned()), ..Member::unknown("db-1".into(), "not queried") };
+    let unresponsive = Member { slot: Some("db_1".to_owned()), ..Member::unknown("db-1".into(), "no result") };
     assert_eq!(topology.members[1], unresponsive);
 }
 

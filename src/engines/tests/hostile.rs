@@ -177,7 +177,10 @@ fn render_all(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<String> {
     let snapshot = build_snapshot(scene, outputs);
     let criteria = criteria(scene);
     let reports = analyze(&snapshot, &criteria);
-    let screens = [Screen { height: Some(24), width: Some(80), colour: false, unicode: true }, Screen { colour: false, ..Screen::PLAIN }];
+    let screens = [
+        Screen { height: Some(24), width: Some(80), colour: false, unicode: true },
+        Screen { colour: false, ..Screen::PLAIN },
+    ];
     let [narrow, unlimited] = screens;
     let wide = Layout { width: Width::Wide, no_headers: false };
     let line = Line::of(&reports[0]);

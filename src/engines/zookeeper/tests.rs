@@ -158,7 +158,7 @@ fn a_server_is_removed_only_when_every_other_server_reports_it() {
     assert_eq!(judge(&answers("removed", &THREE), "not-leader"), Verdict::Holds);
     let handover = [answers("removed", &THREE[..2]), answers("healthy", &["zk-2"])].concat();
     assert_eq!(judge(&handover, "not-leader"), Verdict::not_yet("zk-2 has not stepped down yet"));
-    let unresponsive = Verdict::unknown("zk-1 does not report its server list (not queried)");
+    let unresponsive = Verdict::unknown("zk-1 does not report its server list (no result)");
     assert_eq!(judge(&answers("removed", &["zk-0"]), "unlisted"), unresponsive);
 }
 

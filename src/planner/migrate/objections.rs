@@ -206,7 +206,19 @@ fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>, mov
         (false, false) => Disruption::Move,
     };
     let with_hint = |one: Objection| {
-        if one.rule == Rule::Primary { one.hint(switchover_hint(situation, &member.row.pod)) } else { one }
+        if one.rule != Rule::Primary {
+            return one;
+        }
+        // No override lets a primary start empty.
+        let rule = if move_kind.is_rebuild
+            && situation.is_sole_primary(&member.row.pod)
+            && !situation.topology.is_peer_cluster()
+        {
+            Rule::CopyKept
+        } else {
+            one.rule
+        };
+        one.under(rule).hint(switchover_hint(situation, &member.row.pod))
     };
     may_stop(situation, member.row, how, move_kind.is_demoted_first).into_iter().map(with_hint).collect()
 }

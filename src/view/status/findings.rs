@@ -16,13 +16,21 @@ fn is_running_change(finding: &MergedFinding) -> bool {
     finding.code == Code::UnfinishedRun && finding.severity == Severity::Note
 }
 
+/// Whether it is a problem, or the reason why changes are refused.
+fn is_essential(finding: &MergedFinding) -> bool {
+    finding.severity != Severity::Note || matches!(finding.code, Code::UnfinishedRun | Code::CredentialsMissing)
+}
+
 /// Writes the notes, a running change and the problems, so that the last command on the screen is one that helps.
 pub(super) fn write(out: &mut String, report: &Report, omit: Omit, layout: Layout, screen: &Screen) {
     let is_urgent = layout.width == Width::Default
         && report.first_problem().is_some_and(|first| first.severity == Severity::Critical);
     let (mut notes, problems): (Vec<_>, Vec<_>) = report.causes().partition(|one| one.severity == Severity::Note);
-    notes
-        .retain(|note| !(omit >= Omit::Notes || is_running_change(note) || is_urgent && note.code == Code::PdbMissing));
+    notes.retain(|note| {
+        !(omit >= Omit::Notes && !is_essential(note)
+            || is_running_change(note)
+            || is_urgent && note.code == Code::PdbMissing)
+    });
     for causes in [notes, Vec::from_iter(running_change(report)), problems] {
         let indent = causes.iter().map(|cause| label(cause).0.len() + 2).max().unwrap_or_default();
         for (index, cause) in causes.into_iter().enumerate() {
@@ -57,7 +65,7 @@ impl Block<'_> {
         let (indent, is_wide) = (self.indent, self.layout.width == Width::Wide);
         let (word, prefix_style) = label(cause);
         let prefix = format!("{word:indent$}");
-        let is_brief = self.omit >= Omit::Explanations && cause.severity == Severity::Note && !is_running_change(cause);
+        let is_brief = self.omit >= Omit::Explanations && !is_essential(cause);
         let with_code = |finding: &MergedFinding| format!("{} [{}]", finding.message, finding.code);
         let message = if is_wide {
             with_code(cause)
@@ -77,13 +85,15 @@ impl Block<'_> {
             self.line("| ", &format!("{}{pod}: {}", quote.source, quote.text), PLAIN);
         }
         self.line("", &cause.why, DIM);
+        // A run does not record what was there before it.
+        let link = if is_running_change(cause) { "meanwhile: " } else { "leads to: " };
         let reference = cause.reference();
         let consequences = report.findings.iter().filter(|finding| finding.caused_by.contains(&reference));
         if is_wide {
-            consequences.for_each(|finding| self.line("leads to: ", &with_code(finding), DIM));
+            consequences.for_each(|finding| self.line(link, &with_code(finding), DIM));
         } else if self.omit < Omit::Consequences {
             let others = consequences.filter(|finding| finding.message.summary() != cause.message.summary());
-            self.line("leads to: ", &summarise(others), DIM);
+            self.line(link, &summarise(others), DIM);
         }
         if let Some(next) = &cause.next {
             paragraph::command(self.out, indent, &next.to_string(), self.screen);

@@ -36,15 +36,18 @@ pub fn render(sets: &[Report], layout: Layout, screen: &Screen) -> String {
         rows::write(&mut out, report, &Notes::default(), layout, screen);
         return out;
     }
-    let height = screen.height.filter(|_| layout.width == Width::Default).unwrap_or(usize::MAX);
-    // If the table does not fit, the user scrolls anyway. The prompt takes a row.
-    let fits = |text: &String| {
-        text.lines().map(|line| text::rows(line, screen.width.unwrap_or(usize::MAX))).sum::<usize>() < height
-            || report.rows.len() >= height
+    // If the table does not fit, the user scrolls anyway.
+    let size =
+        screen.width.zip(screen.height).filter(|(_, rows)| layout.width == Width::Default && report.rows.len() < *rows);
+    let fits = |omit: &Omit| {
+        size.is_none_or(|(columns, rows)| {
+            let plain = draw(report, sets, *omit, layout, &Screen { colour: false, ..*screen });
+            // The prompt takes a row.
+            plain.lines().map(|line| text::rows(line, columns)).sum::<usize>() < rows
+        })
     };
-    let draw = |omit| draw(report, sets, omit, layout, screen);
-    let mut fuller = [Omit::Nothing, Omit::Details, Omit::Explanations, Omit::Notes].into_iter().map(draw);
-    fuller.find(fits).unwrap_or_else(|| draw(Omit::Consequences))
+    let omit = [Omit::Nothing, Omit::Details, Omit::Explanations, Omit::Notes].into_iter().find(fits);
+    draw(report, sets, omit.unwrap_or(Omit::Consequences), layout, screen)
 }
 
 /// Writes only the verdict and the table, for the end of a change.

@@ -86,6 +86,8 @@ credentials-missing:
 
 lag-high:
   answers: {'"current_lsn": "0/7E639D0"': '"current_lsn": "0/A6639D0"'}
+primary-read-only:
+  answers: {'read_only": "off"': 'read_only": "on"'}
 replay-paused:
   answers: {'"replay_paused": false': '"replay_paused": true'}
 prepared-transactions:

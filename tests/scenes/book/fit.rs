@@ -41,6 +41,7 @@ fn a_plan_fits_and_ends_with_data_and_clients() {
         ("postgres", "promote db-1"),
         ("postgres", "migrate db-2"),
         ("postgres", "rebuild db-2"),
+        ("two-statefulsets-of-a-chart", "promote db-read-0"),
         ("dead-node", "failover db"),
     ] {
         let screen = screen(&scenes::named(scene), &format!("{command} -n shop --dry-run"));
@@ -53,7 +54,7 @@ fn a_plan_fits_and_ends_with_data_and_clients() {
 #[test]
 #[ignore = "needs kubectl"]
 fn a_run_ends_with_the_new_state() {
-    let screen = screen(&scenes::named("postgres"), "scale-down db --by 1 -n shop --yes");
+    let screen = screen(&Scene::new("db", "busybox:1.37", 1), "scale-up db --by 1 -n shop --yes --allow unknown-role");
     let (_, end) = screen.rsplit_once("\n\n").unwrap();
     assert!(
         end.starts_with("statefulset/db in shop: ") && end.contains("2/2 ready") && end.contains("\ndb-1 "),

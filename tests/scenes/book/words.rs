@@ -38,7 +38,7 @@ fn other_words_mean_the_same() {
             assert_eq!(words(other), words(usual), "{other}");
         }
     }
-    assert!(output(&scene, "rollout status db").contains("healthy"));
+    assert!(scene.run(&["rollout", "status", "db"]).expect_exit(0).contains("healthy"));
     assert!(output(&scenes::named("dead-node"), "failover db --dry-run").contains("failover from db-0 to db-1"));
 }
 
@@ -63,7 +63,7 @@ fn a_miss_leads_on() {
     let scene = scenes::named("postgres");
     let error = |line: &str| scene.shell(&format!("kubectl stateful {line}")).expect_exit(2).stderr;
     for command in ["status db", "promote db-1", "restart db", "history db", "rebuild db-1"] {
-        assert!(error(&format!("{command} -n default")).contains("pass `-n shop`"), "{command}");
+        assert!(error(&format!("{command} -n empty")).contains("pass `-n shop`"), "{command}");
     }
     assert!(error("upgrade db").contains("'rollout'"));
     let hints = error("migrate node-3");

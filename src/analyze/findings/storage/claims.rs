@@ -110,7 +110,7 @@ fn lost_finding(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, claim: &Cl
 
 fn check_pending(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> Option<Finding> {
     let event = most_relevant_event(context, claim);
-    let waits_for_consumer = event.is_some_and(|event| event.reason == "WaitForFirstConsumer");
+    let waits_for_consumer = event.is_some_and(Event::is_waiting_for_pod);
     let young = context.index.seconds_since(claim.meta.created).is_some_and(|age| age < STARTUP_GRACE_SECONDS);
     if young && event.is_none_or(|event| event.severity == "Normal") {
         return None;

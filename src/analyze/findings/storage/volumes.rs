@@ -114,7 +114,10 @@ fn check_run_taint(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Vo
         finding(format!("is pinned to {node}, which is blocked by {run}"))
             .why("a pod that stops there cannot start again until that run has ended")
             // The run may belong to any namespace.
-            .next(Command::read(Verb::Status, "-A", &[])),
+            .option(
+                "find the database of that run, and wait for it, or resume it",
+                Command::read(Verb::Status, "-A --probe", &[]),
+            ),
     )
 }
 
@@ -198,7 +201,7 @@ fn check_node_access(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &
         finding
             .why("a pod that stops there cannot start again until the node is uncordoned")
             .option(
-                "if the node is being removed or is faulty, move the member with `migrate`",
+                "find out why; if the node is being removed or is faulty, use `drain --for-good`",
                 Command::read(Verb::Describe, "node {}", &[&first]),
             )
             .option("if the work on the node is done, uncordon it", context.change(Change::Uncordon(first.into())))

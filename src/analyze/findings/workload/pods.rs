@@ -67,7 +67,7 @@ fn check_pending<'a>(
     });
     let waits = |claim: &crate::model::Claim| {
         let mut events = context.index.events("PersistentVolumeClaim", &claim.meta);
-        events.any(|event| event.reason == "WaitForFirstConsumer")
+        events.any(crate::model::Event::is_waiting_for_pod)
     };
     let reason = match unbound {
         Some(unbound_pvc) if !unbound_pvc.claim.is_some_and(waits) => {

@@ -66,8 +66,10 @@ fn cause(ordinal: &OrdinalContext<'_>, predicate: &str) -> Finding {
 fn effort(conflicts: &[Conflict<'_>]) -> usize {
     let of_one = |conflict: &Conflict<'_>| match conflict {
         Conflict::Taint(taint) if taint.key.starts_with("node-role.kubernetes.io/") => 8,
-        Conflict::AntiAffinity { .. } | Conflict::Deleting => 3,
-        Conflict::Taint(_) | Conflict::NotSelected | Conflict::TooSmall(_) => 2,
+        Conflict::AntiAffinity { .. } | Conflict::Deleting => 4,
+        // A selector says where the owner wants the pod.
+        Conflict::NotSelected => 3,
+        Conflict::Taint(_) | Conflict::TooSmall(_) => 2,
         Conflict::NotReady | Conflict::Cordoned => 1,
     };
     conflicts.iter().map(of_one).sum()

@@ -119,7 +119,7 @@ fn group_replication_changes_its_primary_itself() {
     assert_eq!((objections(&group), group.fence.len(), group.promote.len()), (vec![], 0, 1));
     assert_eq!(group.promote[0].effect.to_string(), "make db-1 the primary of the group");
     let unresponsive = promotion_of(&[answer(MY, "healthy", "db-0"), answer(MY, "healthy", "db-1")]);
-    assert_eq!(objections(&unresponsive), [("unresponsive", "db-2 does not respond: not queried")]);
+    assert_eq!(objections(&unresponsive), [("unresponsive", "db-2 does not respond: no result")]);
 }
 
 #[test]
@@ -327,7 +327,7 @@ fn a_failed_primary_rejoins_only_without_unreplicated_transactions() {
     let why = format!("db-0 has transactions that db-1 does not have, and stays read-only without a source: {rest}");
     assert_eq!(judge("fully-replicated", 5), Verdict::broken(why));
     let unresponsive = judge_rejoin("fully-replicated", "db-0", "db-1", &with(3)[..1]);
-    assert_eq!(unresponsive, Verdict::unknown("db-1 does not respond (not queried)"));
+    assert_eq!(unresponsive, Verdict::unknown("db-1 does not respond (no result)"));
 }
 
 #[test]

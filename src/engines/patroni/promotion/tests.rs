@@ -140,7 +140,7 @@ fn a_switchover_is_refused_without_a_response() {
     let mut unresponsive = outputs("quorum", UNCHANGED);
     unresponsive.retain(|output| !(output.pod.as_str() == "pg-2" && output.id == "patroni"));
     let refused = promotion_for_workload(&Workload::default(), &unresponsive, "pg-1");
-    assert_eq!(objections(&refused), [("unresponsive", "Patroni on pg-2 does not respond: not queried")]);
+    assert_eq!(objections(&refused), [("unresponsive", "Patroni on pg-2 does not respond: no result")]);
 }
 
 #[test]

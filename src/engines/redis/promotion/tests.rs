@@ -140,7 +140,7 @@ fn an_address_that_another_replica_announces_gets_no_password() {
 #[test]
 fn every_member_must_respond() {
     let unresponsive = promotion(&answers("healthy", &REDIS[..2]), "redis-0", "redis-1");
-    assert_eq!(objections(&unresponsive), [("unresponsive", "redis-2 does not respond: not queried")]);
+    assert_eq!(objections(&unresponsive), [("unresponsive", "redis-2 does not respond: no result")]);
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn a_cluster_replica_replaces_its_own_master() {
     assert!(planned.redirect == Redirect::ByFailoverManager && planned.before.is_empty() && planned.after.is_empty());
     // shard-5, the replica of another master, has died.
     let failing = promotion(&answers("failing", &SHARD[..5]), from, to);
-    assert_eq!(objections(&failing), [("unresponsive", "shard-5 does not respond: not queried")]);
+    assert_eq!(objections(&failing), [("unresponsive", "shard-5 does not respond: no result")]);
 }
 
 #[test]
