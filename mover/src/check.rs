@@ -6,7 +6,7 @@ use rustix::fs::{Advice, OFlags};
 use rustix::io::Errno;
 
 use super::block::{self, BlockReader, HOLE, UNKNOWN};
-use super::entry::{Entry, Kind, Metadata};
+use super::entry::{Entry, Kind};
 use super::fault::{DisplayPath, Fault};
 use super::frame::Portion;
 use super::listing::Listing;
@@ -113,6 +113,5 @@ fn difference(desired: &Entry, found: &Entry, linked: bool) -> Option<&'static s
         (kind, other) if kind != other => return Some("kind"),
         _ => {}
     }
-    let modified = if is_foreign_root(desired) { desired.metadata.modified } else { found.metadata.modified };
-    desired.metadata.difference(&Metadata { modified, ..found.metadata.clone() })
+    desired.metadata.difference(&found.metadata).filter(|_| !(is_foreign_root(desired) && is_foreign_root(found)))
 }

@@ -13,7 +13,7 @@ use super::root::entry_path;
 use super::walk::{ScannedEntry, scan_entry};
 
 /// Returns whether an entry is the root of the volume and owned by another user, as provisioners create it for pods that do not run as
-/// root. This process must not set its times.
+/// root. This process cannot change its metadata, nor could the member.
 pub(super) fn is_foreign_root(entry: &Entry) -> bool {
     let euid = rustix::process::geteuid();
     entry.path.is_empty() && !euid.is_root() && entry.metadata.owner != euid.as_raw()
@@ -21,6 +21,9 @@ pub(super) fn is_foreign_root(entry: &Entry) -> bool {
 
 /// Sets everything that differs from `found`, the current state of the entry.
 pub(super) fn set(directory: &OwnedFd, name: &[u8], desired: &Entry, found: ScannedEntry) -> Result<(), Fault> {
+    if is_foreign_root(desired) && is_foreign_root(&found.entry) {
+        return Ok(());
+    }
     let path = desired.path.as_slice();
     let is_link = matches!(desired.kind, Kind::Symlink { .. });
     let mut found = found.entry.metadata;
@@ -42,7 +45,7 @@ pub(super) fn set(directory: &OwnedFd, name: &[u8], desired: &Entry, found: Scan
         attribute::write(directory, name, &goal.attributes, &found.attributes)
             .map_err(|errno| Fault::at("set the extended attributes of", path, errno))?;
     }
-    if found.modified != goal.modified && !is_foreign_root(desired) {
+    if found.modified != goal.modified {
         set_times(directory, name, goal).map_err(|errno| Fault::at("set the times of", path, errno))?;
     }
     Ok(())

@@ -142,6 +142,10 @@ fn without_root_the_root_directory_of_a_volume_may_belong_to_root() {
     // Only root can set the times of the volume's root directory.
     run("touch", &["-r", volumes[0].to_str().unwrap(), volumes[1].to_str().unwrap()]);
     assert_equal(&pair.source, &pair.target, "last pass");
+    // Each provisioner has its own mode.
+    fs::set_permissions(&pair.source, fs::Permissions::from_mode(0o2777)).unwrap();
+    pair.live().unwrap();
+    pair.last().unwrap();
     roots(&pair.target, NOBODY - 1);
     let (kind, message) = pair.live().unwrap_err();
     assert_eq!((kind, message.contains(". belongs to owner 0")), (FaultKind::Permission, true), "{message}");
