@@ -148,7 +148,7 @@ fn action(departure: &Departure) -> Cell {
     Cell::new(match &departure.switchover {
         None => way.to_owned(),
         Some(Switchover { to, is_exchange: false }) => format!("switch over to {to}, {way}"),
-        Some(Switchover { to, is_exchange: true }) => format!("exchange with {to}, {way} that"),
+        Some(Switchover { to, is_exchange: true }) => format!("exchange, then {way} {to}"),
     })
 }
 
@@ -159,7 +159,7 @@ fn clients(departure: &Departure) -> Cell {
         Clients::Reconnect => Cell::new("reconnect"),
         Clients::Wait => Cell::new("wait in PgBouncer"),
         Clients::Switchover => Cell::new("brief write pause"),
-        Clients::Restart => Cell::new("pause of a restart"),
+        Clients::Restart => Cell::new("write pause"),
         Clients::Outage => Cell::styled("DOWN with the node", WARNING),
         Clients::Unknown => Cell::unknown(),
     }

@@ -14,6 +14,7 @@ const ANNOTATIONS: &[&str] = &[
     "kubectl-stateful.io/keeps-role",
     "kubectl-stateful.io/restarts-as-replica",
     "kubectl-stateful.io/selects-primary",
+    crate::model::DATA_SINCE_ANNOTATION,
     crate::model::STRATEGY_ANNOTATION,
     "meta.helm.sh/release-name",
     crate::model::PROVISIONED_BY,

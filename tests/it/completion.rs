@@ -323,7 +323,7 @@ fn completion_works_through_kubectl() {
     assert_eq!(complete(&["status", "--namespace=bank", ""]), "ledger\n:4\n");
     assert_eq!(complete(&["status", "-n", "b"]), "bank\n:4\n");
     assert_eq!(complete(&["status", "--from", ""]), ":0\n");
-    assert!(complete(&[""]).starts_with("status\tShow the pods, PVCs"), "{}", complete(&[""]));
+    assert!(complete(&[""]).starts_with("status\tShow the members"), "{}", complete(&[""]));
 }
 
 /// Completes a line in bash with kubectl's completion loaded, and prints the candidates.

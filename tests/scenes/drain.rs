@@ -56,8 +56,8 @@ fn the_way_of_the_primary_follows_from_the_installation() {
     let looks = |scene: &Scene| row(&scene.run(&["status", "--node", "node-1"]).expect_exit(0).stdout, "db-0");
     assert_eq!(looks(&postgres()), "shop db-0 primary switch over to db-1, stop brief write pause");
     let scene = without_write_service(postgres());
-    assert_eq!(looks(&scene), "shop db-0 primary exchange with db-1, stop that pause of a restart");
-    assert!(scene.run(&["drain", "node-1", "--dry-run"]).expect_exit(0).contains("exchange with db-1"));
+    assert_eq!(looks(&scene), "shop db-0 primary exchange, then stop db-1 write pause");
+    assert!(scene.run(&["drain", "node-1", "--dry-run"]).expect_exit(0).contains("exchange, then stop db-1"));
     assert_eq!(scene.changes(), [""; 0]);
     scene.run(&["status", "--node", "node-9"]).expect_exit(2);
 }

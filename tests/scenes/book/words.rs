@@ -38,7 +38,7 @@ fn other_words_mean_the_same() {
             assert_eq!(words(other), words(usual), "{other}");
         }
     }
-    assert!(scene.run(&["rollout", "status", "db"]).expect_exit(0).contains("healthy"));
+    assert!(scene.run(&["rollout", "status", "db"]).expect_exit(0).contains("ready and in sync"));
     assert!(output(&scenes::named("dead-node"), "failover db --dry-run").contains("failover from db-0 to db-1"));
 }
 

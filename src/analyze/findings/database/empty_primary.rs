@@ -72,7 +72,8 @@ fn find_empty_survivor(
     };
     let survivor = context.ordinal_of(name)?;
     let own = survivor.first_claim()?;
-    let is_recent = context.index.seconds_since(own.meta.created)? < NEW_CLAIM_SECONDS;
+    // After an exchange it has the data of a replica, whose PVC is younger as a rule.
+    let is_recent = !own.is_exchanged && context.index.seconds_since(own.meta.created)? < NEW_CLAIM_SECONDS;
     let evidence = |other: &OrdinalContext<'_>| {
         let old = other.first_claim().filter(|_| other.wanted)?;
         if is_alone && is_recent && old.predates([own]) {
