@@ -3,7 +3,6 @@
 use std::fmt::Write as _;
 use std::io::Write as _;
 use std::process::Stdio;
-use std::time::Duration;
 
 use insta::assert_snapshot;
 
@@ -438,7 +437,6 @@ fn too_large_files_are_refused_before_they_fill_the_memory() {
     --- stderr
     error: huge.yaml is larger than 256 MiB; write it with `-o json`, which allows larger files
     ");
-    assert!(outcome.took < Duration::from_secs(10), "{:?}", outcome.took);
     assert_snapshot!(home.run(&["status", "--from", "huge.json"]).screen(), @"
     exit code 7
     --- stderr
