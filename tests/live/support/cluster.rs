@@ -213,7 +213,7 @@ pub(crate) fn network_volumes() -> String {
 /// Adds CSI snapshots to the cluster.
 #[track_caller]
 pub(crate) fn enable_snapshots() {
-    script(&["reports"]);
+    script(&["snapshots"]);
 }
 
 /// Waits until no other test uses the cluster, and keeps it until the thread of this test ends.
