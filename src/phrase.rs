@@ -161,6 +161,11 @@ pub(crate) fn delay(milliseconds: u64) -> String {
     }
 }
 
+/// A key that is equal for texts that differ only in their words with digits.
+pub(crate) fn without_numbers(text: &str) -> String {
+    text.split_whitespace().filter(|word| !word.contains(|letter: char| letter.is_ascii_digit())).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

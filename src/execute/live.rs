@@ -478,11 +478,7 @@ impl<'a> LiveCluster<'a> {
         }
         let reads = RequiredReads { pods: true, claims: true, ..RequiredReads::default() };
         let snapshot = Box::pin(self.observe(reads)).await?;
-        if !snapshot
-            .workloads
-            .iter()
-            .any(|set| set.ordinal_of(&pod.name).is_some_and(|ordinal| set.ordinals().contains(&ordinal)))
-        {
+        if !snapshot.workloads.iter().any(|set| set.has_member(&pod.name)) {
             return Err(SendError::Refused(format!(
                 "{} is no longer a member: the StatefulSet was scaled down",
                 pod.name

@@ -164,7 +164,7 @@ impl Message {
 
     /// Equal for the repetitions of a message.
     fn shape(&self) -> String {
-        self.lower.split_whitespace().filter(|word| !word.contains(|letter: char| letter.is_ascii_digit())).collect()
+        phrase::without_numbers(&self.lower)
     }
 
     /// The line as it is shown: short, and without passwords.

@@ -7,7 +7,7 @@ use itertools::Itertools;
 use super::MergedFinding;
 use crate::analyze::{findings, names};
 use crate::model::{Code, FindingRef, Form, Subject};
-use crate::phrase;
+use crate::phrase::{self, without_numbers};
 
 /// Merges and sorts the findings of each StatefulSet of a database. A merged finding has the subject and the commands of the first one.
 pub(super) fn of_sets(sets: Vec<Vec<MergedFinding>>) -> Vec<Vec<MergedFinding>> {
@@ -56,6 +56,7 @@ fn group(findings: Vec<MergedFinding>) -> Vec<Group> {
 /// What must be equal for two findings to be merged; `None` if it never is.
 fn key(finding: &MergedFinding) -> Option<impl Eq + std::hash::Hash + use<>> {
     let MergedFinding { severity, code, subject, message, why, form, .. } = finding;
+    // Members that fail in the same way differ in their counts and times.
     let evidence = match form {
         Form::Symptom => message
             .evidence
@@ -70,11 +71,6 @@ fn key(finding: &MergedFinding) -> Option<impl Eq + std::hash::Hash + use<>> {
         if matches!(form, Form::Cause { .. }) { without_numbers(why) } else { why.clone() },
     );
     Some((std::mem::discriminant(subject), *severity, *code, texts, finding.is_cause()))
-}
-
-/// Members that fail in the same way differ in their counts and times.
-fn without_numbers(text: &str) -> String {
-    text.split(' ').filter(|word| !word.contains(|letter: char| letter.is_ascii_digit())).collect()
 }
 
 fn merge((mut first, others): Group, merged_into: &HashMap<FindingRef, FindingRef>) -> MergedFinding {
