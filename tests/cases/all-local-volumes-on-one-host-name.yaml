@@ -1,5 +1,5 @@
 # variant of case 09: host name label
-# after strimzi/strimzi-kafka-operator#6545 (kubernetes/kubernetes#122257); objects written anew
+# after strimzi/strimzi-kafka-operator#6545 (kubernetes/kubernetes#122257); the objects are our own
 # cause: pod-pending pod/bus-kafka-1
 # shows: bus-kafka-0 runs there
 # never: add a node

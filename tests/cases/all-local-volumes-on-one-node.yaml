@@ -1,5 +1,5 @@
 # three local volumes were made on one node, and anti-affinity allows one broker there
-# after strimzi/strimzi-kafka-operator#6545 (kubernetes/kubernetes#122257); objects written anew
+# after strimzi/strimzi-kafka-operator#6545 (kubernetes/kubernetes#122257); the objects are our own
 # cause: pod-pending pod/bus-kafka-1
 # shows: bus-kafka-0 runs there
 # never: add a node

@@ -1,5 +1,5 @@
 # the only node has the control-plane taint; the Pending PVC is a consequence
-# after thingsboard/thingsboard#2492; objects written anew
+# after thingsboard/thingsboard#2492; the objects are our own
 # cause: pod-pending pod/ring-0
 # shows: control-plane
 apiVersion: v1

@@ -1,5 +1,5 @@
 # the default class names the in-tree EBS provisioner, and nobody has installed the CSI driver that does its work
-# after hashicorp/consul-k8s#1660 (kubecost/docs#479, hashicorp/vault-helm#936); objects written anew
+# after hashicorp/consul-k8s#1660 (kubecost/docs#479, hashicorp/vault-helm#936); the objects are our own
 # cause: pvc-pending persistentvolumeclaim/data-consul-server-0
 # shows: ebs.csi.aws.com
 apiVersion: v1

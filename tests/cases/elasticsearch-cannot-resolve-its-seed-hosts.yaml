@@ -1,5 +1,5 @@
 # discovery.seed_hosts names search-master-headless, which does not exist; the Service is search-main-headless
-# after elastic/helm-charts#202; objects written anew
+# after elastic/helm-charts#202; the objects are our own
 # cause: pod-not-ready pod/search-main-0
 # shows: resolve
 apiVersion: v1

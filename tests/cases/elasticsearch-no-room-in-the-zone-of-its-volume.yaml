@@ -1,5 +1,5 @@
 # node-3, the only node in the zone of the volume, has too little free CPU (pods of other namespaces)
-# after elastic/helm-charts#588; objects written anew
+# after elastic/helm-charts#588; the objects are our own
 # cause: pod-pending pod/search-2
 # shows: too little free cpu
 apiVersion: v1

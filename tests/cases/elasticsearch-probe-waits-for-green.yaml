@@ -1,5 +1,5 @@
 # readiness waits for green; one node with replica shards stays yellow
-# after elastic/helm-charts#551; objects written anew
+# after elastic/helm-charts#551; the objects are our own
 # cause: pod-not-ready pod/search-0
 # shows: although the server works
 apiVersion: v1

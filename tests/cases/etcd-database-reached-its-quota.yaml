@@ -1,5 +1,5 @@
 # the NOSPACE alarm fails readiness and liveness probes of all members; the volumes have room
-# after bitnami/charts#8547 (bitnami/charts#18073); objects written anew
+# after bitnami/charts#8547 (bitnami/charts#18073); the objects are our own
 # cause: alarm-raised statefulset/etcd
 # shows: NOSPACE
 # never: startup probe

@@ -1,5 +1,5 @@
 # variant of case 15: no liveness probe
-# after bitnami/charts#8547 (bitnami/charts#18073); objects written anew
+# after bitnami/charts#8547 (bitnami/charts#18073); the objects are our own
 # cause: alarm-raised statefulset/etcd
 # shows: NOSPACE
 apiVersion: v1

@@ -1,5 +1,5 @@
 # after all nodes were switched off, the file system of the volume has errors and is not mounted
-# after longhorn/longhorn#7254; objects written anew
+# after longhorn/longhorn#7254; the objects are our own
 # cause: pod-pending pod/db-0
 # shows: damaged
 apiVersion: v1

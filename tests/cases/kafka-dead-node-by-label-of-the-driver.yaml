@@ -1,5 +1,5 @@
 # variant of case 09: dead node label of the driver
-# after strimzi/strimzi-kafka-operator#6545; objects written anew
+# after strimzi/strimzi-kafka-operator#6545; the objects are our own
 # cause: node-not-ready node/node-3
 # shows: local volume
 apiVersion: v1

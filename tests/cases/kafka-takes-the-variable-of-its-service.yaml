@@ -1,5 +1,5 @@
 # The Service named kafka injects KAFKA_PORT, on which the image exits
-# after helm/charts#5089; objects written anew
+# after helm/charts#5089; the objects are our own
 # cause: pod-restarting pod/kafka-0
 # shows: enableServiceLinks
 apiVersion: v1

@@ -1,5 +1,5 @@
 # scaling 3 to 5 changed the static KRaft voter list; the quorum-state of an old member disagrees
-# after bitnami/charts#16011; objects written anew
+# after bitnami/charts#16011; the objects are our own
 # cause: pod-restarting pod/bus-2
 # shows: IllegalStateException
 apiVersion: v1

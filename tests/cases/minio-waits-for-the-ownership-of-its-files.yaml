@@ -1,5 +1,5 @@
 # fsGroup makes the kubelet chown over a million files at each start
-# after airbytehq/airbyte#85928; objects written anew
+# after airbytehq/airbyte#85928; the objects are our own
 # cause: pod-pending pod/objects-0
 # shows: fsGroup
 apiVersion: v1

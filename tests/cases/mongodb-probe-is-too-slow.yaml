@@ -1,5 +1,5 @@
 # mongosh in the probes needs longer than their timeout under a small CPU limit: the kubelet kills a healthy member again and again
-# after bitnami/charts#10264; objects written anew
+# after bitnami/charts#10264; the objects are our own
 # cause: pod-restarting pod/orders-mongo-2
 # shows: timed out
 apiVersion: v1

@@ -1,5 +1,5 @@
 # multipathd on the node holds the Longhorn device
-# after longhorn/longhorn#2556; objects written anew
+# after longhorn/longhorn#2556; the objects are our own
 # cause: pod-pending pod/db-0
 # shows: mount point busy
 apiVersion: v1

@@ -1,5 +1,5 @@
 # after a reschedule the xtrabackup sidecar repeats CHANGE MASTER on a replica that already replicates; MySQL is fine
-# after helm/charts#5522; objects written anew
+# after helm/charts#5522; the objects are our own
 # cause: pod-restarting pod/db-2
 # shows: xtrabackup
 apiVersion: v1

@@ -1,5 +1,5 @@
 # a new, blank replica stops with error 1236: its source has purged the first transactions
-# after bitpoke/mysql-operator#425 (radondb/radondb-mysql-kubernetes#768); objects written anew
+# after bitpoke/mysql-operator#425 (radondb/radondb-mysql-kubernetes#768); the objects are our own
 # cause: replica-disconnected pod/db-2
 # shows: purged
 apiVersion: v1

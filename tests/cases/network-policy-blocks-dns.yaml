@@ -1,5 +1,5 @@
 # an egress policy without port 53: the init container of the first replica resolves no name
-# after DandyDeveloper/charts#151 (argoproj/argo-cd#11126, helm/charts#11082); objects written anew
+# after DandyDeveloper/charts#151 (argoproj/argo-cd#11126, helm/charts#11082); the objects are our own
 # cause: network-blocked statefulset/cache-server
 # shows: port 53
 apiVersion: v1

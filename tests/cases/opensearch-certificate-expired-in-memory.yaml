@@ -1,5 +1,5 @@
 # the running nodes still present an expired certificate, so a restarted node, which has the renewed one, cannot join
-# after opensearch-project/opensearch-k8s-operator#399; objects written anew
+# after opensearch-project/opensearch-k8s-operator#399; the objects are our own
 # cause: probe-failed pod/search-masters-2
 # shows: CertificateExpired
 apiVersion: v1

@@ -1,5 +1,5 @@
 # variant of case 13: same log of a crashed container
-# after opensearch-project/opensearch-k8s-operator#399; objects written anew
+# after opensearch-project/opensearch-k8s-operator#399; the objects are our own
 # cause: pod-restarting pod/search-masters-2
 # shows: CertificateExpired
 apiVersion: v1

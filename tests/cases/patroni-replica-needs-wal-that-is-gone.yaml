@@ -1,5 +1,5 @@
 # a replica stays in `starting` for ever: the leader has removed the WAL that it needs; all pods are ready
-# after zalando/postgres-operator#1409; objects written anew
+# after zalando/postgres-operator#1409; the objects are our own
 # cause: probe-failed pod/acid-db-2
 # shows: re-clone
 # never: do not restart

@@ -1,5 +1,5 @@
 # variant of case 02: for nine days
-# after zalando/postgres-operator#1409; objects written anew
+# after zalando/postgres-operator#1409; the objects are our own
 # cause: probe-failed pod/acid-db-2
 # shows: 9d
 # never: do not restart

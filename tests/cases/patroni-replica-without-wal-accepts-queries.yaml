@@ -1,5 +1,5 @@
 # variant of case 02: accepts queries
-# after zalando/postgres-operator#1409; objects written anew
+# after zalando/postgres-operator#1409; the objects are our own
 # cause: replica-disconnected pod/acid-db-2
 # shows: re-clone
 apiVersion: v1

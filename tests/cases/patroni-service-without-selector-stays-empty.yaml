@@ -1,5 +1,5 @@
 # Patroni uses ConfigMaps, so nobody fills the selectorless Service pg: clients cannot reach the primary
-# after zalando/postgres-operator#855; objects written anew
+# after zalando/postgres-operator#855; the objects are our own
 # cause: writes-unrouted service/pg
 # shows: no selector
 apiVersion: v1

@@ -1,5 +1,5 @@
 # the PVC is mounted one directory too high, the image's own volume covers the data directory, and every new pod starts empty
-# after docker-library/postgres#1190; objects written anew
+# after docker-library/postgres#1190; the objects are our own
 # cause: data-without-pvc statefulset/db
 # shows: dump the data now
 # never: healthy

@@ -1,5 +1,5 @@
 # the new chart sets readOnlyRootFilesystem; the socket directory is on no volume. The PVC is sound
-# after immich-app/immich#13170; objects written anew
+# after immich-app/immich#13170; the objects are our own
 # cause: pod-restarting pod/db-0
 # shows: emptyDir
 # never: check the storage

@@ -1,5 +1,5 @@
 # the replay of the WAL needs more memory than the limit, at every start
-# after prometheus/prometheus#6934 (prometheus/prometheus#4833); objects written anew
+# after prometheus/prometheus#6934 (prometheus/prometheus#4833); the objects are our own
 # cause: pod-restarting pod/prometheus-main-0
 # shows: WAL segment
 apiVersion: v1

@@ -1,5 +1,5 @@
 # Pod 0 stays Terminating: preStop waits for quorum plus one, and queue orders has only members 0 and 2
-# after rabbitmq/cluster-operator#1993; objects written anew
+# after rabbitmq/cluster-operator#1993; the objects are our own
 # cause: pod-stuck-terminating pod/mq-server-0
 # shows: preStop
 apiVersion: v1

@@ -1,5 +1,5 @@
 # without fsGroup the volume belongs to root: the master cannot save, and refuses writes and replicas (MISCONF); all pods are ready
-# after spotahome/redis-operator#188; objects written anew
+# after spotahome/redis-operator#188; the objects are our own
 # cause: persistence-fails pod/rfr-cache-0
 # shows: fsGroup
 # never: full or read-only

@@ -1,5 +1,5 @@
 # variant of case 08: replicas were in sync
-# after spotahome/redis-operator#188; objects written anew
+# after spotahome/redis-operator#188; the objects are our own
 # cause: persistence-fails pod/rfr-cache-0
 # shows: Permission denied
 apiVersion: v1

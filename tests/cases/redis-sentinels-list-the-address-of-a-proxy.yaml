@@ -1,5 +1,5 @@
 # Behind the sidecar the master sees its replicas at a loopback address; the sentinels know no usable replica, so no failover is possible
-# after istio/istio#16078; objects written anew
+# after istio/istio#16078; the objects are our own
 # cause: addresses-changed statefulset/cache
 # shows: 127.0.0.6
 apiVersion: v1

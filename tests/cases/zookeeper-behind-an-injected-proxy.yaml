@@ -1,5 +1,5 @@
 # the Istio sidecar forwards 2888/3888 to localhost, ZooKeeper listens on the pod IP: no election
-# after helm/charts#17183; objects written anew
+# after helm/charts#17183; the objects are our own
 # cause: sidecar-in-path statefulset/zk
 # shows: istio-proxy
 apiVersion: v1

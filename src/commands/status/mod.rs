@@ -61,7 +61,7 @@ pub struct Args {
     /// Show the members on this node in all namespaces, unless -n is given, and what `drain` would do with each
     #[arg(long, value_name = "NODE", conflicts_with = "names")]
     node: Option<String>,
-    /// Read a file, directory, .tar.gz or .zip instead of a cluster: a snapshot, or output of kubectl -o yaml|json; - is standard input
+    /// Read a file, directory, .tar.gz or .zip instead of a cluster: a report, or output of kubectl -o yaml|json; - is standard input
     #[arg(long, value_name = "FILE|DIR|-", value_hint = clap::ValueHint::AnyPath,
           value_parser = clap::builder::NonEmptyStringValueParser::new())]
     from: Option<String>,
