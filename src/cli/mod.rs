@@ -122,9 +122,11 @@ impl Cli {
             ("--server", &connect.server),
             ("--user", &connect.user),
             ("--as", &connect.as_user),
+            ("--as-uid", &connect.as_uid),
         ];
         let given = connection.into_iter().filter_map(|(flag, value)| Some((flag, value.as_deref()?)));
-        CommandFlags::new(given, self.namespaces.journal_namespace().as_ref())
+        let groups = connect.as_group.iter().map(|group| ("--as-group", group.as_str()));
+        CommandFlags::new(given.chain(groups), self.namespaces.journal_namespace().as_ref())
     }
 
     fn verbosity(&self) -> Verbosity {

@@ -99,7 +99,7 @@ async fn probe_selected(cluster: &Cluster, request: &ReadRequest, snapshot: &mut
 async fn read_usage(cluster: &Cluster, request: &ReadRequest, nodes: BTreeSet<NodeName>) -> Snapshot {
     let mut snapshot = Snapshot::default();
     if !request.usage {
-        snapshot.record_gap(skipped_gap(Resource::Usage, "not queried for a list of StatefulSets"));
+        snapshot.record_gap(skipped_gap(Resource::Usage, "not queried"));
         return snapshot;
     }
     let shared_timeout = SharedTimeout::new(KUBELET_TIMEOUT);

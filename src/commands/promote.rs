@@ -359,8 +359,10 @@ impl PromoteCommand<'_> {
         let Some(chosen) = chosen else {
             return Err(self.change.refusal_failure(&no_candidate_refusal(&situation, &found)));
         };
+        // In a failover writes are down, and the first candidate loses the least.
+        let is_decided = requested.is_some() || eligible.len() < 2 || self.request.failover.is_some();
         // Without a terminal, the confirmation of the plan fails with the reason.
-        if requested.is_some() || eligible.len() < 2 || !self.change.needs_confirmation() || !ui.can_ask() {
+        if is_decided || !self.change.needs_confirmation() || !ui.can_ask() {
             return Ok(Some(chosen));
         }
         let names: Vec<String> = eligible.iter().map(|candidate| candidate.row.pod.to_string()).collect();

@@ -106,6 +106,8 @@ pub struct ContainerState {
     pub init: bool,
     /// Whether it is ready.
     pub ready: bool,
+    /// Whether the kubelet reports that it has not passed its startup probe.
+    pub is_starting: bool,
     /// The number of restarts.
     pub restarts: u32,
     /// Its current state.

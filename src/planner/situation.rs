@@ -131,7 +131,7 @@ impl<'a> Situation<'a> {
     }
 
     /// Whether the database has one member, and knows of no other.
-    pub(super) fn is_alone(&self) -> bool {
+    pub fn is_alone(&self) -> bool {
         self.database.rows.len() == 1 && self.topology.members_without_pod.value().is_none_or(Vec::is_empty)
     }
 

@@ -133,7 +133,7 @@ fn write_table(out: &mut String, outline: &Outline, screen: &Screen) {
         column("ACTION", 0, &|_, member| action(member)),
         column("CLIENTS", 0, &|_, member| clients(member)),
     ];
-    table::fit(&mut columns, screen.width);
+    table::fit_by_wrapping(&mut columns, "ACTION", screen.width);
     table::write(out, &columns, true, screen.width, screen);
 }
 

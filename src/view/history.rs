@@ -39,14 +39,17 @@ pub fn history(lines: &[Line], layout: Layout, screen: &Screen) -> String {
         column("RUN", 0, &|id, _| Cell::new(id)),
         column("OPERATION", 0, &|_, run| run_cell(run, &|run| operation(&run.plan.goal))),
         column("STEPS", 3, &|_, run| run_cell(run, &|run| format!("{}/{}", run.steps_done(), run.plan.step_count()))),
-        column("BY", 2, &|_, run| run_cell(run, &|run| started_by(run))),
+        column("BY", 0, &|_, run| run_cell(run, &|run| started_by(run))),
         column("OUTCOME", 0, &|_, run| outcome_cell(run)),
     ];
     if lines.iter().any(|line| line.local) {
         let word = |line: &Line| Cell::new(if line.local { "local" } else { "cluster" });
         columns.insert(1, Column { title: "JOURNAL", rank: 0, cells: lines.iter().rev().map(word).collect() });
     }
-    table::fit(&mut columns, max_width);
+    for column in columns.iter_mut().filter(|column| column.title == "BY") {
+        column.cut_middle(max_width.map_or(usize::MAX, |width| width / 4), screen);
+    }
+    table::fit_by_wrapping(&mut columns, "OPERATION", max_width);
     let mut out = String::new();
     table::write(&mut out, &columns, !layout.no_headers, max_width, screen);
     for line in lines.iter().rev().filter(|_| max_width.is_some()) {

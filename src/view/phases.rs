@@ -7,7 +7,7 @@ use itertools::Itertools;
 use super::paragraph::Paragraph;
 use super::style::{DIM, HEADLINE, PLAIN, WARNING};
 use super::{Screen, event};
-use crate::plan::{Goal, Plan, Stage, Undo};
+use crate::plan::{Effect, Goal, Plan, Stage, Step, Undo};
 
 /// Where a step is in relation to the outage, or else to the point of no return.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -17,7 +17,7 @@ enum Part {
     After,
 }
 
-/// Writes a line for each phase, with the numbers of its steps. A step that has no reversal always has its own.
+/// Writes a line for each phase, with the numbers of its steps. A step that has no reversal has its own, unless the title names it.
 pub(super) fn write_phases(out: &mut String, plan: &Plan, screen: &Screen) {
     let phases = phases(plan);
     let numbers = |steps: &Range<usize>| match steps.len() {
@@ -33,7 +33,10 @@ pub(super) fn write_phases(out: &mut String, plan: &Plan, screen: &Screen) {
 }
 
 fn phases(plan: &Plan) -> Vec<(Range<usize>, String)> {
-    let core = plan.outage().or_else(|| plan.point_of_no_return().map(|step| step..=step));
+    // Writes have stopped before a failover starts.
+    let takeover = event::restoring_step(plan).filter(|_| matches!(plan.goal, Goal::Exchange { .. }));
+    let core = takeover.map(|last| 0..=last).or_else(|| plan.outage());
+    let core = core.or_else(|| plan.point_of_no_return().map(|step| step..=step));
     let part = |index| match &core {
         Some(steps) if index < *steps.start() => Some(Part::Before),
         Some(steps) if index > *steps.end() => Some(Part::After),
@@ -43,7 +46,11 @@ fn phases(plan: &Plan) -> Vec<(Range<usize>, String)> {
     let mut phases = Vec::new();
     for steps in steps.chunk_by(|(one, _), (next, _)| part(*one) == part(*next)) {
         let first = steps[0].0;
-        let is_routine = steps.len() > 1 && steps.iter().all(|(_, step)| !matches!(step.undo, Undo::Impossible { .. }));
+        let is_titled = |step: &Step| {
+            !matches!(step.undo, Undo::Impossible { .. })
+                || takeover.is_some() && matches!(step.effect, Effect::DeletePod { .. })
+        };
+        let is_routine = steps.len() > 1 && steps.iter().all(|(_, step)| is_titled(step));
         match part(first).and_then(|part| title(plan, part)).filter(|_| is_routine) {
             Some(title) => phases.push((first..first + steps.len(), title)),
             None => phases.extend(steps.iter().map(|(at, step)| (*at..at + 1, super::plan::describe(step)))),
@@ -67,11 +74,20 @@ fn title(plan: &Plan, part: Part) -> Option<String> {
         ) => {
             format!("let the other members follow {to}, and finish")
         }
+        (Goal::Exchange { primary, failover: false, .. }, Part::During) => {
+            format!("stop both members, and start {primary} on the other volumes")
+        }
+        (Goal::Exchange { primary, .. }, Part::During) => {
+            format!("fence and stop both, and start {primary} on the other volumes")
+        }
+        (Goal::Exchange { candidate, .. }, Part::After) => {
+            format!("keep {candidate} fenced with the old volumes, and finish")
+        }
         (Goal::Migrate { pod, empty: false, .. }, Part::Before) if has_new_volumes => {
             format!("create new volumes, and copy the data while {pod} runs")
         }
         (Goal::Migrate { pod, empty: false, .. }, Part::During) if has_new_volumes => {
-            format!("stop {pod}, copy the last changes, and start it on the new volumes")
+            format!("stop {pod}, copy the last changes, and start it on the copy")
         }
         (Goal::Migrate { pod, empty: true, .. }, Part::Before) => format!("prepare new volumes for {pod}"),
         (Goal::Migrate { pod, .. }, Part::After) if has_new_volumes => {
@@ -95,18 +111,23 @@ fn title(plan: &Plan, part: Part) -> Option<String> {
 pub(super) fn write_consequences(out: &mut String, plan: &Plan, screen: &Screen) {
     let mut lines = cost(plan);
     lines.extend(plan.steps().zip(1..).find_map(|(step, number): (_, usize)| match &step.undo {
-        // An engine words its way back for a plain switchover.
-        Undo::PointOfNoReturn { .. }
-            if matches!(plan.goal, Goal::Exchange { .. } | Goal::Promote { failover: true, .. }) =>
-        {
-            Some(("no undo", format!("after step {number}")))
-        }
+        Undo::PointOfNoReturn { .. } if !has_way_back(plan) => Some(("no undo", format!("after step {number}"))),
         Undo::PointOfNoReturn { why, .. } => Some(("no undo", format!("after step {number}; {why}"))),
         Undo::Impossible { why } => Some(("no undo", format!("of step {number}: {why}"))),
         Undo::Reverse(_) | Undo::NotNeeded { .. } => None,
     }));
     lines.extend(plan.accepted.iter().map(ToString::to_string).unique().map(|text| ("risk", text)));
     lines.extend(plan.confirmations.iter().map(|one| ("confirm", one.statement.clone())));
+    write_labelled(out, lines, screen);
+}
+
+/// Whether the text of a point of no return applies: an engine words it for a plain switchover.
+pub(super) fn has_way_back(plan: &Plan) -> bool {
+    !matches!(plan.goal, Goal::Exchange { .. } | Goal::Promote { failover: true, .. })
+}
+
+/// Writes the block above a question, without its empty lines.
+pub(super) fn write_labelled(out: &mut String, mut lines: Vec<(&str, String)>, screen: &Screen) {
     lines.retain(|(_, body)| !body.is_empty());
     if !lines.is_empty() {
         out.push('\n');
@@ -139,6 +160,10 @@ fn cost(plan: &Plan) -> Vec<(&'static str, String)> {
             (false, None) => "stays on its volumes",
         };
         vec![("data", data.to_owned()), ("clients", summary)]
+    } else if let Goal::ScaleDown { .. } = plan.goal {
+        let fate = if plan.steps().any(|step| step.effect.deleted_storage().is_some()) { "DELETED" } else { "kept" };
+        let clients = "lose their connections to each removed member".to_owned();
+        vec![("data", format!("the PVCs of each removed member are {fate}")), ("clients", clients)]
     } else {
         vec![("result", summary)]
     }

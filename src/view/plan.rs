@@ -13,6 +13,9 @@ use crate::plan::{AbsentMember, Effect, Goal, Plan, Progress, Run, RunStatus, St
 /// Columns before the text of a step.
 const INDENT: usize = 6;
 
+/// Rows of a question and its answer.
+const QUESTION_ROWS: usize = 2;
+
 /// How much of each step is shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Detail {
@@ -34,10 +37,9 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
         for body in plan.notes.iter().chain(&plan.interim_notes) {
             Paragraph { prefix: "  - ", prefix_style: DIM, body, body_style: PLAIN, indent: 4 }.write(&mut out, screen);
         }
-        let body = "-o wide shows each step with its checks, timeout and undo";
-        Paragraph { prefix: "  ", prefix_style: PLAIN, body, body_style: DIM, indent: 4 }.write(&mut out, screen);
-        phases::write_consequences(&mut out, plan, screen);
-        return out;
+        let mut end = String::new();
+        phases::write_consequences(&mut end, plan, screen);
+        return join_with_hint(out, "-o wide shows each step with its checks, timeout and undo", &end, screen);
     }
     if !plan.summary.is_empty() && plan.confirmations.is_empty() {
         Paragraph { prefix: "  ", prefix_style: PLAIN, body: &plan.summary, body_style: PLAIN, indent: 2 }
@@ -50,7 +52,7 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
         point_of_no_return(&mut out, plan, index, screen);
         draw_step(&mut out, index, step, screen);
         if detail >= Detail::Checks {
-            draw_checks(&mut out, step, screen);
+            draw_checks(&mut out, step, phases::has_way_back(plan), screen);
         }
         if detail == Detail::Operations {
             draw_operations(&mut out, "runs       ", &step.effect, screen);
@@ -72,16 +74,18 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
     out
 }
 
+/// Puts a hint between two parts of a plan, unless it would push the headline off the screen.
+pub(super) fn join_with_hint(mut out: String, hint: &str, end: &str, screen: &Screen) -> String {
+    if screen.height.is_none_or(|height| out.lines().count() + end.lines().count() + QUESTION_ROWS < height) {
+        Paragraph { prefix: "  ", prefix_style: PLAIN, body: hint, body_style: DIM, indent: 4 }.write(&mut out, screen);
+    }
+    out + end
+}
+
 /// What the user accepts comes last, so that it is still on the screen with the question.
 fn draw_risks(out: &mut String, plan: &Plan, screen: &Screen) {
-    out.push('\n');
-    let summary = (!plan.summary.is_empty()).then_some(("  result   ", &plan.summary));
-    for (prefix, body) in
-        summary.into_iter().chain(plan.confirmations.iter().map(|one| ("  confirm  ", &one.statement)))
-    {
-        Paragraph { prefix, prefix_style: WARNING, body, body_style: HEADLINE, indent: prefix.len() }
-            .write(out, screen);
-    }
+    let confirmations = plan.confirmations.iter().map(|one| ("confirm", one.statement.clone()));
+    phases::write_labelled(out, [("result", plan.summary.clone())].into_iter().chain(confirmations).collect(), screen);
 }
 
 /// Writes the ways back for each former primary that is down after a promotion.
@@ -252,7 +256,7 @@ fn draw_step(out: &mut String, index: usize, step: &Step, screen: &Screen) {
         .write(out, screen);
 }
 
-fn draw_checks(out: &mut String, step: &Step, screen: &Screen) {
+fn draw_checks(out: &mut String, step: &Step, has_way_back: bool, screen: &Screen) {
     let describe = |checks: &[crate::plan::Check]| {
         let descriptions: Vec<String> = checks.iter().map(ToString::to_string).collect();
         descriptions.join("; ")
@@ -263,7 +267,7 @@ fn draw_checks(out: &mut String, step: &Step, screen: &Screen) {
         Some(done_when) => ("done when  ", format!("{done_when} (timeout {timeout})")),
         None => ("timeout    ", timeout),
     };
-    let lines = [("requires   ", describe(&step.requires)), end, ("undo       ", undo(&step.undo))];
+    let lines = [("requires   ", describe(&step.requires)), end, ("undo       ", undo(&step.undo, has_way_back))];
     for (word, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
         let prefix = format!("{:INDENT$}{word}", "");
         Paragraph { prefix: &prefix, prefix_style: DIM, body, body_style: PLAIN, indent: prefix.len() }
@@ -289,11 +293,12 @@ fn effect_result(step: &Step) -> Option<String> {
     Some(format!("the command succeeds in {}", pod.name))
 }
 
-fn undo(undo: &Undo) -> String {
+fn undo(undo: &Undo, has_way_back: bool) -> String {
     match undo {
         Undo::Reverse(reversal) => reversal.effect.to_string(),
         Undo::NotNeeded { why } => format!("not needed: {why}"),
         Undo::Impossible { why } => format!("not possible: {why}"),
+        Undo::PointOfNoReturn { by, .. } if !has_way_back => format!("only before this step is done: {}", by.effect),
         Undo::PointOfNoReturn { by, why } => format!("before this step is done: {}; afterwards: {why}", by.effect),
     }
 }
@@ -321,7 +326,7 @@ mod tests {
         let mut step = Step::observed(Effect::SetReplicas { from: 3, to: 2 }, done, undo, Timeout::seconds(30));
         let first_line = |step: &Step| {
             let mut out = String::new();
-            draw_checks(&mut out, step, &Screen::PLAIN);
+            draw_checks(&mut out, step, true, &Screen::PLAIN);
             out.lines().next().unwrap().trim().to_owned()
         };
         step.ensures.push(Check::Set(SetHas::ReadyPods(2)));

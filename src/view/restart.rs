@@ -3,10 +3,10 @@
 use itertools::Itertools;
 use serde::Serialize;
 
-use super::Screen;
 use super::paragraph::Paragraph;
 use super::plan::{self, Detail};
 use super::style::{DIM, HEADLINE, PLAIN};
+use super::{Screen, phases};
 use crate::plan::{Check, Effect, Goal, JournalEvent, MemberIs, Plan, Run};
 use crate::{engines, phrase};
 
@@ -23,6 +23,17 @@ pub struct Outline {
     pub accepted: Vec<crate::model::Accepted>,
     /// Notes for people.
     pub notes: Vec<String>,
+    /// What the user accepts with the answer; `None` if only the update strategy changes.
+    pub consequences: Option<Consequences>,
+}
+
+/// What all actions together mean.
+#[derive(Serialize)]
+pub struct Consequences {
+    pub data: &'static str,
+    pub clients: String,
+    /// Continues the words "no undo".
+    pub irreversible: &'static str,
 }
 
 /// One run of a rolling restart.
@@ -62,14 +73,20 @@ pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
             write(&mut out, "      ", &line, PLAIN);
         }
     }
-    out += &plan::notes(&outline.accepted.iter().map(ToString::to_string).unique().collect::<Vec<_>>(), screen);
-    out += &plan::notes(&outline.notes, screen);
-    if detail == Detail::Effect {
-        write(&mut out, "  ", "-o wide shows the steps of each action, with their checks", DIM);
-    } else {
-        out.extend(outline.plans().map(|one| format!("\n{}", plan::plan(one, detail, screen))));
+    for note in &outline.notes {
+        write(&mut out, "  - ", note, PLAIN);
     }
-    out
+    let consequences = outline.consequences.iter().flat_map(|Consequences { data, clients, irreversible }| {
+        [("data", (*data).to_owned()), ("clients", clients.clone()), ("no undo", (*irreversible).to_owned())]
+    });
+    let risks = outline.accepted.iter().map(ToString::to_string).unique().map(|text| ("risk", text));
+    let mut end = String::new();
+    phases::write_labelled(&mut end, consequences.chain(risks).collect(), screen);
+    if detail == Detail::Effect {
+        return plan::join_with_hint(out, "-o wide shows the steps of each action, with their checks", &end, screen);
+    }
+    out.extend(outline.plans().map(|one| format!("\n{}", plan::plan(one, detail, screen))));
+    out + &end
 }
 
 /// The parts of a plan that the description of its action does not imply.

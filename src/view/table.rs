@@ -4,6 +4,7 @@ use std::collections::HashSet;
 
 use anstyle::Style;
 use comfy_table::{ContentArrangement, Table as Layouter, presets};
+use itertools::Itertools;
 
 use super::style::{DIM, PLAIN, paint};
 use super::{Screen, text};
@@ -101,7 +102,7 @@ impl Column {
     }
 
     pub(super) fn width(&self) -> usize {
-        let cells = self.cells.iter().map(|cell| text::width(&cell.text)).max().unwrap_or(0);
+        let cells = self.cells.iter().flat_map(|cell| cell.text.lines()).map(text::width).max().unwrap_or(0);
         cells.max(text::width(self.title))
     }
 }
@@ -116,6 +117,19 @@ pub(super) fn fit(columns: &mut Vec<Column>, width: Option<usize>) {
             let ranks = (0..columns.len()).filter(|at| columns[*at].rank >= min_rank);
             let Some(least) = ranks.max_by_key(|at| columns[*at].rank) else { break };
             columns.remove(least);
+        }
+    }
+}
+
+/// Like [`fit`], and then breaks the sentences in the column `title` into lines, if the table is still too wide.
+pub(super) fn fit_by_wrapping(columns: &mut Vec<Column>, title: &str, width: Option<usize>) {
+    fit(columns, width);
+    let excess = width.map_or(0, |width| excess(columns, width));
+    for column in columns.iter_mut().filter(|column| column.title == title && excess > 0) {
+        let words = column.cells.iter().flat_map(|cell| cell.text.split(' '));
+        let limit = words.map(text::width).fold(column.width().saturating_sub(excess), usize::max);
+        for cell in &mut column.cells {
+            cell.text = text::wrap(&cell.text, limit, limit).join("\n");
         }
     }
 }
@@ -140,7 +154,9 @@ pub(super) fn write(out: &mut String, columns: &[Column], headers: bool, width: 
     }
     for at in 0..columns.iter().map(|column| column.cells.len()).max().unwrap_or(0) {
         table.add_row(columns.iter().map(|column| {
-            column.cells.get(at).map_or_else(String::new, |cell| paint(cell.style, &cell.text, screen.colour))
+            column.cells.get(at).map_or_else(String::new, |cell| {
+                cell.text.lines().map(|line| paint(cell.style, line, screen.colour)).join("\n")
+            })
         }));
     }
     let gap = u16::try_from(gap(columns, width)).unwrap_or(u16::MAX);
@@ -159,4 +175,19 @@ fn gap(columns: &[Column], width: Option<usize>) -> usize {
 
 fn required_width(columns: &[Column], gap: usize) -> usize {
     columns.iter().map(|column| column.width() + gap).sum::<usize>().saturating_sub(gap)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sentence_that_does_not_fit_continues_in_its_column() {
+        let column = |title, text| Column { title, rank: 0, cells: vec![Cell::new(text)] };
+        let mut columns = vec![column("ACTION", "switch over to orders-1, stop"), column("CLIENTS", "reconnect")];
+        fit_by_wrapping(&mut columns, "ACTION", Some(26));
+        let mut out = String::new();
+        write(&mut out, &columns, false, Some(26), &Screen::PLAIN);
+        assert_eq!(out, "switch over to   reconnect\norders-1, stop\n");
+    }
 }

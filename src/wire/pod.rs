@@ -204,6 +204,9 @@ struct ContainerStatus {
     ready: bool,
     #[prost(int32, tag = "5")]
     restart_count: i32,
+    #[prost(bool, optional, tag = "9")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    started: Option<bool>,
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
@@ -309,6 +312,7 @@ fn container_state(raw: ContainerStatus, init: bool) -> model::ContainerState {
         name: raw.name.into(),
         init,
         ready: raw.ready,
+        is_starting: raw.started == Some(false),
         restarts: u32::try_from(raw.restart_count).unwrap_or_default(),
         now,
         last_end: raw.last_state.and_then(|state| state.terminated).map(ended),

@@ -339,7 +339,8 @@ fn a_statefulset_during_a_scale_down_and_a_rollout() {
       rollout   revision 6d5f8b7c9 1 of 3 updated, stops at partition 2,
                 maxUnavailable 50%; pdb/db allows 1 disruption
       managed   by Zalando postgres-operator (label application=spilo), which
-                reverts changes; change numberOfInstances of postgresql/db instead
+                reverts changes; to scale it, change numberOfInstances of
+                postgresql/db
 
     POD   READY              ROLE            LAG        PVC        NODE    SAFE
     db-0  yes                primary         -          data-db-0  node-1  no (1)

@@ -175,3 +175,11 @@ fn a_migration_without_a_shell_asks_for_a_helper_image_before_its_plan() {
     assert!(refused.contains("--helper-image busybox"), "{refused:?}");
     scene.run(&["migrate", "db-2", "--helper-image", "busybox", "--dry-run"]).expect_exit(0);
 }
+
+#[test]
+fn a_pipeline_passes_without_access_to_kubelets_only_if_it_does_without_the_usage() {
+    let scene = postgres();
+    scene.forbid("get nodes/proxy");
+    assert!(scene.run(&["status", "--check"]).expect_exit(8).contains("--no-usage"));
+    scene.run(&["status", "--check", "--no-usage"]).expect_exit(0);
+}

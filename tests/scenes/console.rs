@@ -28,6 +28,7 @@ fn kubectl_gets_the_member_the_identity_and_the_command() {
 fn no_primary_is_guessed() {
     let scene = postgres();
     scene.exec(|_, _| fails("psql: error: Connection refused"));
+    assert!(exec(&scene, "db --as ann --as-group dba").contains("status db -n shop --as ann --as-group dba`"));
     assert!(exec(&scene, "db").expect_exit(4).contains("no known primary"));
     assert!(exec(&scene, "db --replica").expect_exit(4).contains("no working replica"));
     assert!(exec(&scene, "db-1").expect_exit(3).contains("role unknown"));

@@ -147,7 +147,7 @@ fn volume_retained_for_a_removed_member_is_reported_and_can_be_deleted() {
         }),
     );
     let removed = scene.run(&[&SCALE_DOWN[..], &["--delete-pvcs"]].concat()).expect_exit(0);
-    assert!(removed.contains("keeps pv/old from a migration"), "{removed:?}");
+    assert!(removed.contains("keeps the old volume pv/old"), "{removed:?}");
     assert_eq!(finding(&scene.status("q"), "volume-retained")["next"], "kubectl stateful cleanup q -n shop");
     for target in ["q-2", "q"] {
         assert!(scene.plan(&["cleanup", target])["notes"][0].as_str().unwrap().starts_with("pv/old"));

@@ -138,7 +138,9 @@ fn not_ready_reason(pod: &Pod, node: Option<&Node>) -> String {
         return problem;
     }
     if let Some(container) = pod.container_states.iter().find(|container| !container.ready && !container.init) {
-        return format!("container {} fails its readiness probe", container.name);
+        let state =
+            if container.is_starting { "has not passed its startup probe" } else { "fails its readiness probe" };
+        return format!("container {} {state}", container.name);
     }
     let reported = pod.condition("Ready").map(|ready| phrase::clause(&ready.message)).filter(|text| !text.is_empty());
     reported.unwrap_or_else(|| "the kubelet reports no reason".to_owned())

@@ -19,12 +19,14 @@ pub(crate) fn find(context: &SetContext<'_>, recognised: &Recognised, findings: 
         }
     }
     for (why, nouns, unchecked) in reasons {
+        // Few users get the permission for it, because that allows much more.
+        let way_out = if why.contains("nodes/proxy") { "; --no-usage does without it" } else { "" };
         findings.push(
             Finding::sentence(
                 Severity::Note,
                 Code::NotRead,
                 Subject::Unread(nouns.join(", ")),
-                format!("{} unknown ({why})", nouns.join(", ")),
+                format!("{} unknown ({why}){way_out}", nouns.join(", ")),
             )
             .why(format!("not checked: {}", unchecked.join("; "))),
         );

@@ -352,4 +352,4 @@
     - give the container the password in one of the variables that the page of its engine lists (docs/engines)
 - codes: [not-read]
   options:
-    - get the permissions in docs/rbac.md, or a snapshot that has these objects
+    - get the permissions in docs/rbac.md, or a report that has these objects

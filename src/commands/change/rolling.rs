@@ -18,7 +18,7 @@ use crate::phrase::{self, kubectl};
 use crate::plan::{Consent, Goal, Plan, RestartKind, Sequence, Timeout, WorkloadRef};
 use crate::planner::{self, Action, Refusal, Restart, Schedule, Situation};
 use crate::view;
-use crate::view::restart::Outline;
+use crate::view::restart::{Consequences, Outline};
 
 /// How long the next action may wait for the other members, in addition to `minReadySeconds`.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
@@ -29,9 +29,8 @@ const MIN_POLL_INTERVAL: Duration = Duration::from_millis(125);
 /// The note of every outline that restarts a member.
 const UNCHECKED_CONFIGURATION: &str = "new pods use the current variables, arguments, ConfigMaps and Secrets; a wrong role or data directory there is not detected in advance";
 
-/// The steps of each migration that concern other users, or cannot be undone.
-const MIGRATION_EFFECTS: &str =
-    "while a member is down, a taint keeps new pods off its node; after its restart, only another migration goes back";
+/// The step of each migration that concerns other users.
+const MIGRATION_TAINT: &str = "while a member is down, a taint keeps new pods off its node";
 
 /// A rolling restart that is being planned or run.
 pub(in crate::commands) struct Rolling<'a> {
@@ -169,8 +168,8 @@ impl Rolling<'_> {
                 (Some(plan), Action::Hold | Action::Release | Action::Expand | Action::Recreate) => {
                     view::restart::effects(plan)
                 }
-                (_, Action::Restart { pod, .. }) if kind == RestartKind::Migration => {
-                    format!("copy the volume of {pod} while it runs, then {action}")
+                (_, Action::Restart { .. }) if kind == RestartKind::Migration => {
+                    format!("copy the volume, then {action}")
                 }
                 _ => action.to_string(),
             };
@@ -207,6 +206,7 @@ impl Rolling<'_> {
                 .collect(),
             actions: shown,
             notes: self.notes(snapshot, actions, members)?,
+            consequences: consequences(&self.input.situation(snapshot, self.criteria)?, kind, actions),
         })
     }
 
@@ -215,21 +215,16 @@ impl Rolling<'_> {
         let situation = self.input.situation(snapshot, self.criteria)?;
         let order = if situation.is_ready() { "" } else { "pods that are down are replaced first; then " };
         let notes = [
-            actions.iter().find_map(|action| Self::downtime_note(&situation, action)),
+            actions.iter().find_map(|action| redundancy_note(&situation, action)),
             (members > 1).then(|| format!("{order}one member is down at a time, and is in sync before the next")),
             (members > 0).then(|| UNCHECKED_CONFIGURATION.to_owned()),
             situation.restart_note().filter(|_| members > 0 && kind != RestartKind::Migration),
-            (members > 0 && kind == RestartKind::Migration).then(|| MIGRATION_EFFECTS.to_owned()),
+            (members > 0 && kind == RestartKind::Migration).then(|| MIGRATION_TAINT.to_owned()),
             (members > 0 && kind == RestartKind::Expansion)
                 .then(|| "the file systems have not grown while they are mounted".to_owned()),
             (kind == RestartKind::Canary).then(|| "other pods keep their revision until the next `rollout`".to_owned()),
         ];
         Ok(notes.into_iter().flatten().chain(self.storage_notes(snapshot)?).collect())
-    }
-
-    fn downtime_note(situation: &Situation<'_>, action: &Action) -> Option<String> {
-        let Action::Restart { pod, as_primary } = action else { return None };
-        planner::downtime_note(situation, pod).filter(|_| *as_primary || !situation.is_primary(pod))
     }
 
     fn storage_notes(&self, snapshot: &Snapshot) -> Result<Vec<String>, Failure> {
@@ -264,6 +259,43 @@ impl Rolling<'_> {
         self.change.show_state(snapshot, self.criteria);
         Ok(())
     }
+}
+
+/// What the primary lacks while a replica restarts.
+fn redundancy_note(situation: &Situation<'_>, action: &Action) -> Option<String> {
+    let Action::Restart { pod, as_primary: false } = action else { return None };
+    planner::downtime_note(situation, pod).filter(|_| !situation.is_primary(pod) && !situation.is_alone())
+}
+
+/// What clients notice if the member that accepts their writes restarts.
+fn outage_note(situation: &Situation<'_>, action: &Action) -> Option<String> {
+    let Action::Restart { pod, as_primary } = action else { return None };
+    let note = || planner::downtime_note(situation, pod).unwrap_or_else(|| format!("writes fail while {pod} restarts"));
+    (*as_primary || situation.is_alone()).then(note)
+}
+
+fn consequences(situation: &Situation<'_>, kind: RestartKind, actions: &[Action]) -> Option<Consequences> {
+    let restarts = actions.iter().any(|action| matches!(action, Action::Restart { .. }));
+    let switches = actions.iter().any(|action| matches!(action, Action::Switchover { .. }));
+    let (data, irreversible) = match kind {
+        _ if actions.contains(&Action::Expand) => ("stays on its volumes", "volumes cannot shrink again"),
+        _ if !restarts => return None,
+        RestartKind::Migration => (
+            "is copied while its member runs; no volume is deleted",
+            "after a restart; only another migration goes back",
+        ),
+        RestartKind::Rollout | RestartKind::Canary => {
+            ("every PVC is kept", "of a restart; --to-revision restores the template, not the data")
+        }
+        RestartKind::Member | RestartKind::Database | RestartKind::Expansion => ("every PVC is kept", "of a restart"),
+    };
+    let usual = match (switches, restarts) {
+        (true, _) => "must reconnect; writes pause during a switchover",
+        (false, true) => "must reconnect when their member restarts",
+        (false, false) => "stay connected: this plan restarts no pod",
+    };
+    let outage = actions.iter().find_map(|action| outage_note(situation, action));
+    Some(Consequences { data, clients: outage.unwrap_or_else(|| usual.to_owned()), irreversible })
 }
 
 /// The actions of a rolling restart that the user has confirmed, and that have not run yet.

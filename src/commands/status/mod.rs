@@ -74,6 +74,9 @@ pub struct Args {
     /// When listing StatefulSets, also query their databases, volume usage, and why pods do not run
     #[arg(long, conflicts_with = "no_probe")]
     probe: bool,
+    /// Do not ask kubelets how full the volumes are
+    #[arg(long)]
+    no_usage: bool,
     #[command(flatten)]
     probes: ProbeArgs,
     /// Report replicas whose lag exceeds this size, in bytes
@@ -302,7 +305,7 @@ impl<'a> StatusView<'a> {
             names: self.names.clone(),
             labels: self.args.selector.clone(),
             probe: self.args.probes.probing(skip_reason),
-            usage: self.reads_details(),
+            usage: self.reads_details() && !self.args.no_usage,
             attachments: false,
             container: self.args.probes.engine.container.clone(),
             engine: self.args.probes.engine.engine.clone(),

@@ -159,6 +159,7 @@ fn a_pod_that_restarts_outside_of_a_complete_ring_is_reported() {
         name: "cassandra".into(),
         init: false,
         ready: false,
+        is_starting: false,
         restarts: 1,
         now: crate::model::Phase::Unknown,
         last_end: None,

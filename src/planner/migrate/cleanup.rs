@@ -74,8 +74,10 @@ pub fn cleanup(situation: &Situation<'_>, request: &Cleanup, id: RunId, now: Tim
     }
     let refused = |objections| Refusal { operation: format!("{}, cleanup", situation.display()), objections };
     let accepted = request.overrides.accept(objections).map_err(refused)?;
+    let erases = steps.iter().any(|step| matches!(step.effect, Effect::DeleteVolume { orphaned: false, .. }));
+    let fate = if erases { "is deleted, and cannot be restored" } else { "is no longer available in Kubernetes" };
     let confirmation = (!contents.is_empty()).then(|| Confirmation {
-        statement: format!("the data on {} is deleted, and cannot be restored", count(contents.len(), "volume")),
+        statement: format!("the data on {} {fate}", count(contents.len(), "volume")),
         word: situation.workload.meta.name.clone(),
     });
     let plan = situation.plan(id, now, Goal::Cleanup, accepted);
@@ -198,18 +200,17 @@ fn delete_volume_step(situation: &Situation<'_>, member: &PodName, volume: &Volu
     let is_ready = |node: &NodeName| {
         Check::Member(member.clone(), MemberIs::RunningOn { to: Some(node.clone()), claims: Vec::new() })
     };
+    let orphaned = volume.is_static || lost_node(situation, volume).is_some();
+    let deleted = if orphaned { "the object" } else { "the data on" };
     let volume_ref = ObjectRef::of(&volume.meta);
     let gone = Check::Volume(volume_ref.clone(), VolumeIs::Deleted);
     Step {
         when: When::Always,
         requires: situation.node_of(member).map(is_ready).into_iter().chain([claims_kept]).collect(),
-        effect: Effect::DeleteVolume {
-            volume: volume_ref,
-            orphaned: volume.is_static || lost_node(situation, volume).is_some(),
-        },
+        effect: Effect::DeleteVolume { volume: volume_ref, orphaned },
         applied_when: AppliedWhen::Idempotent,
         ensures: Vec::from_iter(attached_to(situation, volume).is_none().then_some(gone)),
-        undo: Undo::Impossible { why: format!("the data on pv/{} is deleted", volume.meta.name) },
+        undo: Undo::Impossible { why: format!("{deleted} pv/{} is deleted", volume.meta.name) },
         timeout: DELETE_VOLUME_TIMEOUT,
     }
 }

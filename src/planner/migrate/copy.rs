@@ -35,7 +35,7 @@ pub(super) fn plan_copy(
     MoveSteps {
         to: Some(target.name()),
         summary: format!(
-            "only {} goes down, for its restart and the copy of the last changes; if it is not scheduled on {} within {} s, the migration is undone",
+            "only {} goes down, for the last copy and its restart; undone if it is not scheduled on {} within {} s",
             member.row.pod, target.meta.name, request.copy.max_downtime_seconds
         ),
         retained_notes: retained_notes(situation, &relocation),
@@ -231,7 +231,7 @@ fn swap_step(situation: &Situation<'_>, relocation: &Relocation, timeout: Timeou
                 "uncordon {} && kubectl stateful migrate {} --to {} -n {}",
                 &[source, member, source, namespace],
             );
-            format!("new data exists only on {target}: migrate {member} back with `{command}`")
+            format!("new data exists only on {target}; the way back is `{command}`")
         }
         None => format!("new data exists only on the new volume: migrate {member} back with its old class and size"),
     };

@@ -169,7 +169,6 @@ pub(in crate::planner) fn plan_expansion(
     let steps = [first, others].into_iter().filter(|claims| !claims.is_empty()).map(step);
     let unmounted = claims.iter().filter(|claim| !is_mounted(situation, claim));
     Some(Plan {
-        summary: "POINT OF NO RETURN: volumes cannot shrink again".to_owned(),
         notes: unmounted
             .map(|claim| format!("the file system of pvc/{} grows when it is mounted", claim.meta.name))
             .collect(),

@@ -209,12 +209,12 @@ pub fn storage_notes(situation: &Situation<'_>, kind: RestartKind, storage: &Sto
         skipped.map(|claim| format!("the orphaned pvc/{} is not changed", claim.meta.name)).collect();
     if kind == RestartKind::Migration {
         let finish = situation.cleanup_command();
-        notes.push(format!("the old volumes are kept until `{finish}`"));
+        notes.push(format!("old volumes are kept until `{finish}`"));
         notes.extend(
             volume
                 .class
                 .iter()
-                .map(|class| format!("if StorageClass {class} has local volumes, they pin the members to their nodes")),
+                .map(|class| format!("if the volumes of {class} are local, they pin the members to nodes")),
         );
     }
     let values = |prefix: &String| {

@@ -59,7 +59,7 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
         notes.extend(sessions_note(row));
         notes.extend(claim_notes(situation, row, &removal, request));
         notes.extend(situation.retained_volumes(&row.pod).iter().map(|volume| {
-            format!("keeps pv/{} from a migration: `{}` deletes it", volume.meta.name, situation.cleanup_command())
+            format!("keeps the old volume pv/{}: `{}` deletes it", volume.meta.name, situation.cleanup_command())
         }));
         phases.extend(removal_phases(situation, request, row, removal, to));
     }
@@ -257,8 +257,9 @@ fn claim_notes(situation: &Situation<'_>, row: &Row, removal: &Removal, request:
         (None, false, true) => "; scaling up reuses it with its current data".to_owned(),
         (None, false, false) => "; scaling up reuses it with any data that is on it".to_owned(),
     };
+    let pinned = situation.pinned_node_of(&row.pod);
     let note = |claim: &RowClaim| {
-        let node = row.node.as_ref();
+        let node = pinned.as_ref();
         if request.delete_pvcs {
             claim_deletion_note(claim, node)
         } else {

@@ -285,6 +285,6 @@ fn manager(owner: &Owner) -> String {
 }
 
 fn owner(owner: &Owner) -> String {
-    let instead = owner.instead.as_ref().map_or_else(String::new, |instead| format!("; change {instead} instead"));
+    let instead = owner.instead.as_ref().map_or_else(String::new, |instead| format!("; to scale it, change {instead}"));
     manager(owner) + &instead
 }

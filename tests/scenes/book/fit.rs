@@ -41,6 +41,8 @@ fn a_plan_fits_and_ends_with_data_and_clients() {
         ("postgres", "promote db-1"),
         ("postgres", "migrate db-2"),
         ("postgres", "rebuild db-2"),
+        ("postgres", "restart db"),
+        ("postgres", "scale-down db --by 1"),
         ("two-statefulsets-of-a-chart", "promote db-read-0"),
         ("dead-node", "failover db"),
     ] {

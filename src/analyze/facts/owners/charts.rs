@@ -61,7 +61,11 @@ pub(super) fn of(meta: &Meta) -> Option<Owner> {
     // `heritage` is the label of older charts that Helm did not install itself.
     let mark = ["app.kubernetes.io/managed-by", "heritage"].into_iter().find(is_mark)?;
     let setting = replicas_value(labels).unwrap_or("its number of replicas");
-    let primary = if labels.get(COMPONENT_LABELS[0]).is_some_and(|part| part == "primary") { "primary." } else { "" };
+    let section = match labels.get(COMPONENT_LABELS[0]) {
+        Some(part) if part == "primary" => "primary.",
+        _ if replicas_value(labels).is_some() => "",
+        _ => "[SECTION.]",
+    };
     // Charts that are rendered and applied by other tools have no release.
     let source = match meta.annotations.get("meta.helm.sh/release-name") {
         Some(release) => format!("release {release}"),
@@ -73,7 +77,7 @@ pub(super) fn of(meta: &Meta) -> Option<Owner> {
         instead: Some(format!("{setting} in the values of {source}")),
         volumes: Some(format!(
             "{}persistence",
-            setting.strip_suffix("replicaCount").or(setting.strip_suffix("count")).unwrap_or(primary)
+            setting.strip_suffix("replicaCount").or(setting.strip_suffix("count")).unwrap_or(section)
         )),
         is_gitops: true,
         // Helm reverts changes only with the next upgrade.
