@@ -64,15 +64,13 @@ store_attach() { # TARGET
 
 # Loads images that were built after this node got its copy.
 store_update() { # N
-  local image list
-  list=$(node_dir "$1")/lib/containerd/unpacked
-  for image in "${STORE_IMAGES[@]}"; do
-    grep -qxF "$image" "$list" || store_load "$1" "$image"
-  done
+  local image
+  for image in "${STORE_IMAGES[@]}"; do store_load "$1" "$image"; done
 }
 store_load() { # N IMAGE
   local list
   list=$(node_dir "$1")/lib/containerd/unpacked
+  if grep -qxF "$2" "$list"; then return; fi
   node_run "$1" ctr -n k8s.io images import - <"$IMAGES/$2" >/dev/null || die "cannot load the image $2 on node-$1"
   echo "$2" >>"$list"
 }
