@@ -33,7 +33,8 @@ sql() {
   { client_error=$(printf '%s\n' "SET NAMES utf8mb4; SET SESSION TRANSACTION READ WRITE; $1" |
     run_client --binary-mode --default-character-set=utf8mb4 --skip-column-names --raw 2>&1 >&4 4>&-) && return; } 4>&1
   printf '%s\n' "$client_error" >&2
-  case $client_error in *'ERROR 2'[0-9][0-9][0-9]' '*) unknown ;; *) failed ;; esac
+  # 3724: Group Replication still works on an earlier statement, which can take longer than one attempt.
+  case $client_error in *'ERROR 2'[0-9][0-9][0-9]' '*) unknown ;; *'ERROR 3724 '*) again ;; *) failed ;; esac
 }
 # Ends the sessions of clients, also those that are still logging in, and prints their number. Their uncommitted transactions are rolled
 # back. With $1, only the sessions with a lower ID.
