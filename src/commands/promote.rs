@@ -366,7 +366,7 @@ impl PromoteCommand<'_> {
             return Ok(Some(chosen));
         }
         let names: Vec<String> = eligible.iter().map(|candidate| candidate.row.pod.to_string()).collect();
-        let question = format!("member to promote {}", self.change.place([situation.namespace()]));
+        let question = format!("choose a candidate {}", self.change.place([situation.namespace()]));
         let index = ui.choose(&question, &names)?.ok_or_else(not_confirmed)?;
         Ok(eligible.get(index).map(|candidate| candidate.row.pod.clone()))
     }

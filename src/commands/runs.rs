@@ -1,5 +1,7 @@
 //! `resume`, `undo` and `history`: earlier runs.
 
+use itertools::Itertools;
+
 use super::Context;
 use super::change::{Change, ChangeArgs};
 use super::journal_args::{JournalArgs, journal_failure, resume_hint, warn_unreadable_journals};
@@ -242,9 +244,13 @@ pub async fn list(args: HistoryArgs, context: &Context) -> Result<(), Failure> {
     }
     let screen = context.ui.screen();
     if args.names.is_empty() && args.run.is_none() {
-        let workloads = runs_by_workload(args.journal_args.location(), context, &cluster).await?;
+        let workloads = all_runs(args.journal_args.location(), context, &cluster).await?;
         if workloads.is_empty() {
-            context.ui.status("there are no runs in this namespace");
+            context.ui.status(if context.namespaces.scope(&cluster) == Scope::All {
+                "there are no runs"
+            } else {
+                "there are no runs in this namespace"
+            });
         }
         for (WorkloadRef { name, namespace, .. }, found) in workloads {
             let title = format!("statefulset/{name} in {namespace}\n");
@@ -279,7 +285,7 @@ async fn print_run_list(
     cluster: &Cluster,
 ) -> Result<(), Failure> {
     let mut runs: Vec<StoredRun> = if args.names.is_empty() {
-        let workloads = runs_by_workload(args.journal_args.location(), context, cluster).await?;
+        let workloads = all_runs(args.journal_args.location(), context, cluster).await?;
         workloads.into_iter().flat_map(|(_, found)| found.runs).collect()
     } else {
         let journals = open_journals(&args.names, &args.journal_args, context, cluster).await?;
@@ -330,7 +336,9 @@ async fn open_journals<'c>(
                 vec![deleted.into_iter().find(|set| set.name == *name).ok_or(failure)?]
             }
         },
-        [] => vec![single_unfinished_workload(runs_by_workload(journal_args.location(), context, cluster).await?)?],
+        [] => vec![single_unfinished_workload(
+            runs_by_workload(&context.one_namespace(cluster)?, journal_args.location(), context, cluster).await?,
+        )?],
         [_, _, ..] => return Err(Failure::new(FailureKind::Usage, "specify one StatefulSet")),
     };
     let mut journals = context.journals(cluster, sets[0].clone(), journal_args).await;
@@ -355,16 +363,33 @@ fn single_unfinished_workload(workloads: Vec<(WorkloadRef, StoredRuns)>) -> Resu
     }
 }
 
-/// The runs of all StatefulSets of the namespace. The number of requests does not depend on their number.
-async fn runs_by_workload(
+/// The runs in the selected namespace, or in each one that has a StatefulSet.
+async fn all_runs(
     location: JournalLocation,
     context: &Context,
     cluster: &Cluster,
 ) -> Result<Vec<(WorkloadRef, StoredRuns)>, Failure> {
-    let scope = context.one_namespace(cluster)?;
+    let scope = context.namespaces.scope(cluster);
+    if scope != Scope::All {
+        return runs_by_workload(&scope, location, context, cluster).await;
+    }
+    let (sets, mut found) = (read_statefulsets(cluster, &scope).await?.workloads, Vec::new());
+    for namespace in sets.into_iter().map(|set| set.meta.namespace).sorted().dedup() {
+        found.extend(runs_by_workload(&Scope::One(namespace), location, context, cluster).await?);
+    }
+    Ok(found)
+}
+
+/// The runs of all StatefulSets of one namespace. The number of requests does not depend on their number.
+async fn runs_by_workload(
+    scope: &Scope,
+    location: JournalLocation,
+    context: &Context,
+    cluster: &Cluster,
+) -> Result<Vec<(WorkloadRef, StoredRuns)>, Failure> {
     let mut workloads: Vec<_> =
-        read_statefulsets(cluster, &scope).await?.workloads.iter().map(WorkloadRef::of).collect();
-    let mut deleted = context.deleted_by_runs(cluster, &scope).await;
+        read_statefulsets(cluster, scope).await?.workloads.iter().map(WorkloadRef::of).collect();
+    let mut deleted = context.deleted_by_runs(cluster, scope).await;
     deleted.retain(|set| workloads.iter().all(|existing| existing.name != set.name));
     workloads.extend(deleted);
     let namespace = context.namespaces.journal_namespace();

@@ -3,11 +3,11 @@
 use itertools::Itertools;
 use serde::Serialize;
 
-use super::paragraph::{Paragraph, command};
+use super::paragraph::{Paragraph, labelled_command};
 use super::plan::{self, Detail};
-use super::style::{DIM, HEADLINE, PLAIN, WARNING};
+use super::style::{HEADLINE, PLAIN, WARNING};
 use super::table::{self, Cell, Column};
-use super::{Screen, refusal, text};
+use super::{Screen, refusal};
 use crate::model::{Namespace, NodeName};
 use crate::phrase::{count, kubectl};
 use crate::plan::{Goal, Plan};
@@ -173,13 +173,7 @@ pub fn next_steps(outline: &Outline, scope: &str, screen: &Screen) -> String {
     let lines = [Some(others), (!outline.for_good).then_some(("afterwards", wait))];
     let mut out = String::new();
     for (label, line) in lines.into_iter().flatten() {
-        let label = format!("  {label}  ");
-        let fits = screen.width.is_none_or(|width| label.len() + text::width(&line) <= width);
-        out += &super::style::paint(DIM, if fits { &label } else { label.trim_end() }, screen.colour);
-        if !fits {
-            out.push('\n');
-        }
-        command(&mut out, if fits { 0 } else { 4 }, &line, screen);
+        labelled_command(&mut out, label, &line, screen);
     }
     out
 }

@@ -31,7 +31,7 @@ pub fn service_restored(step: usize, plan: &Plan, now: jiff::Timestamp) -> Optio
         return None;
     };
     let outage = plan.failed_at.map(|at| phrase::duration(now.duration_since(at).as_secs()));
-    let outage = outage.map(|outage| format!(", {outage} after {from} failed")).unwrap_or_default();
+    let outage = outage.map(|outage| format!(", {outage} after {from} was reported down")).unwrap_or_default();
     let result = if let Goal::Exchange { .. } = plan.goal {
         format!("{from} has the data of {to}")
     } else {

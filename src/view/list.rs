@@ -7,7 +7,7 @@ use super::table::{self, Cell, Column};
 use super::{Layout, Screen, text};
 use crate::analyze::facts::{Row, Safe, is_peer_cluster};
 use crate::analyze::report::Report;
-use crate::model::{Known, Namespace, PodName, Role, Severity, WorkloadName};
+use crate::model::{Code, Known, Namespace, PodName, Role, Severity, WorkloadName};
 use crate::phrase;
 
 /// The list's line for one StatefulSet, so that its report can be dropped.
@@ -137,6 +137,9 @@ fn findings(report: &Report) -> Findings {
         notes: count(Severity::Note),
         worst: report
             .first_problem()
+            .or_else(|| {
+                report.causes().find(|note| matches!(note.code, Code::CredentialsMissing | Code::UnfinishedRun))
+            })
             .map(|finding| finding.message_after(&named).to_string())
             .map(|message| text::clean(&report.head.verdict.with_alarm(&message)).into_owned()),
     }

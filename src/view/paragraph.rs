@@ -2,7 +2,7 @@
 
 use anstyle::Style;
 
-use super::style::{COMMAND, paint};
+use super::style::{COMMAND, DIM, paint};
 use super::{Screen, text};
 
 /// A text with a label.
@@ -41,4 +41,15 @@ pub(super) fn command(out: &mut String, indent: usize, command: &str, screen: &S
     out.extend(std::iter::repeat_n(' ', indent));
     out.push_str(&paint(COMMAND, &text::clean(command), screen.colour));
     out.push('\n');
+}
+
+/// Appends a command behind its label, or below it if both do not fit on a line.
+pub(super) fn labelled_command(out: &mut String, label: &str, line: &str, screen: &Screen) {
+    let label = format!("  {}  ", text::clean(label));
+    let fits = screen.width.is_none_or(|width| text::width(&label) + text::width(line) <= width);
+    out.push_str(&paint(DIM, if fits { &label } else { label.trim_end() }, screen.colour));
+    if !fits {
+        out.push('\n');
+    }
+    command(out, if fits { 0 } else { 4 }, line, screen);
 }

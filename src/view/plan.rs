@@ -3,7 +3,7 @@
 use itertools::Itertools;
 
 use super::difference::{ChangeKind, differences};
-use super::paragraph::Paragraph;
+use super::paragraph::{Paragraph, labelled_command};
 use super::style::{BAD, DIM, GOOD, HEADLINE, PLAIN, WARNING};
 use super::{Screen, phases};
 use crate::model::{Command, Request};
@@ -117,10 +117,8 @@ pub fn ways_back(plan: &Plan, screen: &Screen) -> String {
         for (condition, request) in
             returns.map(|returns| (returns, rejoin)).into_iter().chain([(gone, Request::Rebuild(pod.clone()))])
         {
-            let (prefix, command) =
-                (format!("  {condition:width$}  "), format!("`{}`", Command::plugin(&set.namespace, request)));
-            Paragraph { prefix: &prefix, prefix_style: PLAIN, body: &command, body_style: PLAIN, indent: 4 }
-                .write(&mut out, screen);
+            let command = format!("`{}`", Command::plugin(&set.namespace, request));
+            labelled_command(&mut out, &format!("{condition:width$}"), &command, screen);
         }
     }
     out

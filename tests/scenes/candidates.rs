@@ -101,7 +101,7 @@ fn a_failover_reports_when_writes_resume_and_redirects_clients_again_at_its_end(
     let last = steps_of(&plan).as_array().unwrap().last().unwrap().clone();
     assert!(last["effect"].to_string().contains("setServiceSelector"), "{last}");
     let running = scene.start(&[&failover[..], &["--yes"]].concat());
-    running.wait_for_text("after db-0 failed");
+    running.wait_for_text("after db-0 was reported down");
     assert!(running.interrupt().contains("db-1 is the primary: writes work again, "));
 }
 

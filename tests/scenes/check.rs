@@ -183,3 +183,11 @@ fn a_pipeline_passes_without_access_to_kubelets_only_if_it_does_without_the_usag
     assert!(scene.run(&["status", "--check"]).expect_exit(8).contains("--no-usage"));
     scene.run(&["status", "--check", "--no-usage"]).expect_exit(0);
 }
+
+#[test]
+fn the_history_of_all_namespaces_is_listed() {
+    let scene = Scene::new("q", "busybox:1.37", 1);
+    scene.run(&["scale-up", "q", "--by", "1", "--yes", "--allow", "unknown-role"]).expect_exit(0);
+    let output = scene.shell("kubectl-stateful history -A").expect_exit(0);
+    assert!(output.contains("statefulset/q in shop") && output.contains("scale-up"), "{output:?}");
+}

@@ -60,7 +60,7 @@ fn a_name_must_be_typed_after_its_question() {
 fn a_menu_ignores_earlier_input_and_escape_chooses_nothing() {
     let scene = postgres();
     let running = type_ahead(&scene, &["promote", "db"], "ls\r");
-    running.wait_for_text("member to promote in namespace shop, context here");
+    running.wait_for_text("choose a candidate in namespace shop, context here");
     running.send_keys("q");
     let output = running.wait().expect_exit(4);
     assert!(output.contains("not confirmed") && !output.contains("plan for"), "{output:?}");

@@ -85,6 +85,8 @@ enum Fact {
     OthersServe,
     /// The member has not served for longer than a start should take.
     Overdue,
+    /// A container of the member has started for the first time so recently that no probe may have run yet.
+    JustStarted,
     /// The member has had its PVC for less than a day, and only in its present pod.
     NewVolume,
     /// A container of the member has restarted.
@@ -284,6 +286,11 @@ impl<'s, 'a> Surroundings<'s, 'a> {
         match fact {
             Fact::OthersServe => self.topology.serving().any(|member| member.pod != own.name),
             Fact::Overdue => self.waited_seconds() > Some(state::PATIENCE_SECONDS),
+            Fact::JustStarted => own.pod.iter().flat_map(|pod| &pod.container_states).any(|container| {
+                let Phase::Running { since } = container.now else { return false };
+                let age = self.set.index.seconds_since(since);
+                container.restarts == 0 && age.is_some_and(|age| age < state::STARTUP_GRACE_SECONDS)
+            }),
             Fact::NewVolume => {
                 let created =
                     own.pod.and_then(|pod| pod.meta.created).zip(own.first_claim().and_then(|one| one.meta.created));

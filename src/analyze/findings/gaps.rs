@@ -8,7 +8,10 @@ use crate::model::{Code, Finding, Gap, Node, Recognised, Resource, Severity, Sub
 /// One finding for each reason. Objects that were deliberately not requested are not reported.
 pub(crate) fn find(context: &SetContext<'_>, recognised: &Recognised, findings: &mut Vec<Finding>) {
     let mut reasons: Vec<(&str, Vec<&str>, Vec<&str>)> = Vec::new();
-    for gap in context.index.gaps().iter().filter(|gap| gap.attempted) {
+    // These are read only to explain a problem, which may be that of another database.
+    let has_problem = findings.iter().any(Finding::is_acute);
+    let is_needed = |gap: &Gap| has_problem || !matches!(gap.resource, Resource::Logs | Resource::NetworkPolicies);
+    for gap in context.index.gaps().iter().filter(|gap| gap.attempted && is_needed(gap)) {
         let Some((noun, unchecked)) = consequence(context, recognised, gap) else { continue };
         match reasons.iter_mut().find(|(why, ..)| *why == gap.why) {
             Some((_, nouns, unknown)) => {

@@ -58,8 +58,8 @@ pub(super) fn find<'a>(
     writes::find(database, context, engine, topology, &mut findings);
     poolers::find(database, context, topology, &mut findings);
     runs::find(context, topology, &mut findings);
-    gaps::find(context, recognised, &mut findings);
     responses::find_idle(context, topology, &mut findings);
+    gaps::find(context, recognised, &mut findings);
     for finding in &mut findings {
         evidence::quote(database, engine, finding);
     }

@@ -277,6 +277,10 @@
   options:
     - get the permission to create pods/exec
 - codes: [probe-failed]
+  texts: [kubelet]
+  options:
+    - check {node}; a failed node stays Ready for up to a minute => describe node {node}
+- codes: [probe-failed]
   texts: [no response within]
   options:
     - find the reason in the log of the database => logs {pod} -c {logs} -n {ns} --tail 50

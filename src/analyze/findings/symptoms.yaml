@@ -686,6 +686,7 @@
 - codes: [pod-not-ready]
   texts: [readiness probe, startup probe]
   when: [serves]
+  unless: [just-started]
   cause: fails {its} readiness probe although the server works
   why: the probe asks for more than that, or is wrong; no Service sends clients to the pod meanwhile
   options:

@@ -304,3 +304,22 @@ fn ordinals_start_at_the_first_ordinal() {
     assert_eq!(rows, [(0, false), (1, true), (2, true)]);
     assert!(!cluster.has_finding(Code::PodMissing));
 }
+
+#[test]
+fn a_log_that_cannot_be_read_matters_only_to_a_database_with_a_problem() {
+    let mut cluster = TestCluster::with(|cluster| cluster.gap(Resource::Logs, "pods \"other-1\" not found"));
+    assert!(!cluster.has_finding(Code::NotRead));
+    cluster.not_ready(1);
+    assert!(cluster.has_finding(Code::NotRead));
+}
+
+#[test]
+fn the_probe_of_a_container_that_has_just_started_is_not_suspected() {
+    let mut cluster = TestCluster::with(|cluster| cluster.not_ready(1));
+    let container = &mut cluster.pod(1).container_states[0];
+    (container.now, container.is_starting) = (Phase::Running { since: ago(3) }, true);
+    assert_eq!(
+        cluster.finding(Code::PodNotReady).message.to_string(),
+        "pod/db-1 has not been ready for 10m: container postgres has not passed its startup probe"
+    );
+}

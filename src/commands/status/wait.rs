@@ -102,8 +102,13 @@ impl StatusView<'_> {
     }
 
     fn print_line(&self, line: &str) -> Result<(), Failure> {
-        let (Written::All | Written::ReaderGone) =
-            self.context.ui.print(&format!("{}  {}\n", self.stamp(), text::clean(line)))?;
+        let (ui, stamp, line) = (&self.context.ui, format!("{}  ", self.stamp()), text::clean(line));
+        let width = ui.screen().width.map(|width| width.saturating_sub(stamp.len()).max(1));
+        let lines = match width.filter(|width| text::width(&line) > *width) {
+            Some(width) => text::wrap(&line, width, width).join(&format!("\n{}", " ".repeat(stamp.len()))),
+            None => line.into_owned(),
+        };
+        let (Written::All | Written::ReaderGone) = ui.print(&format!("{stamp}{lines}\n"))?;
         Ok(())
     }
 }

@@ -28,7 +28,7 @@ use crate::model::{ClaimPolicy, EphemeralKind, Node, NodeName, Overrides, PodNam
 pub use crate::plan::Strategy;
 use crate::plan::{
     AppliedWhen, Check, Confirmation, CopyOptions, Effect, Goal, MemberIs, NodeIs, ObjectRef, OnFailure, Outage, Phase,
-    Plan, RolesHave, RunId, SafeTo, SetHas, Step, Timeout, Undo, UndoRules, VolumeChange, VolumeChoice, When,
+    Plan, RolesHave, RunId, SafeTo, SetHas, Stage, Step, Timeout, Undo, UndoRules, VolumeChange, VolumeChoice, When,
 };
 pub(super) use cleanup::check_node_stable;
 pub use cleanup::{Cleanup, cleanup, members_with_leftovers};
@@ -133,7 +133,11 @@ pub fn migrate(
         accepted.extend(request.overrides.accept([unconfirmed]).map_err(refused)?);
     }
     let goal = Goal::Migrate { pod: pod_name.clone(), from: member.node.name(), to, empty: is_rebuild };
-    let cleanup_notes = retained_notes.iter().cloned().chain(stays_cordoned_note(&member)).collect();
+    let is_cordoned = phases.iter().flat_map(|phase| &phase.steps).any(|step| {
+        matches!(step.effect, Effect::Cordon { cordoned: true, .. } | Effect::Relocate { stage: Stage::Cordon, .. })
+    }) || member.node.unschedulable;
+    let cleanup_notes =
+        retained_notes.iter().cloned().chain(stays_cordoned_note(&member).filter(|_| is_cordoned)).collect();
     let notes = [retained_notes, notes].concat();
     let mut plan =
         Plan { summary, notes, cleanup_notes, confirmations, max_downtime, ..situation.plan(id, now, goal, accepted) }
@@ -282,10 +286,7 @@ fn reattach_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<
     let note = |member_volume: &MemberVolume<'_>| {
         let (claim, volume) = (&member_volume.claim.meta.name, &member_volume.volume.meta.name);
         match member.attachment(situation, member_volume) {
-            Some(attachment) => format!(
-                "pvc/{claim} is reattached: {} detaches pv/{volume} from {source}, and attaches it to the new node",
-                attachment.driver
-            ),
+            Some(attachment) => format!("pvc/{claim} is reattached: {} detaches it from {source}", attachment.driver),
             None => {
                 format!("pvc/{claim} is reattached: pv/{volume} is mounted on the new node, without a VolumeAttachment")
             }

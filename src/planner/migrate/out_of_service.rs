@@ -5,7 +5,7 @@ use super::reattach::wait_reattached_step;
 use super::{MemberVolumes, Migrate, MoveSteps, all_healthy, fit, reattach_notes, restart_notes, unreachable};
 use crate::analyze::facts::PodState;
 use crate::model::{Node, NodeName, PodName, StrandedPod};
-use crate::phrase::{agree, kubectl, list};
+use crate::phrase::{agree, list};
 use crate::plan::{AppliedWhen, Check, Effect, NodeIs, ObjectRef, Phase, SafeTo, Step, Timeout, Undo, When};
 use crate::planner::Situation;
 use crate::planner::objections::node_off_confirmation;
@@ -32,12 +32,7 @@ pub(super) fn plan_out_of_service(
     let mut notes = if already_tainted {
         vec![format!("{source} already has the out-of-service taint: this plan only waits")]
     } else {
-        let mut notes = taint_notes(situation, member);
-        notes.push(format!(
-            "`{}` removes the taint immediately",
-            kubectl("stateful undo {} -n {}", &[&situation.workload.meta.name, &situation.workload.meta.namespace])
-        ));
-        notes
+        taint_notes(situation, member)
     };
     notes.extend(reattach_notes(situation, member));
     notes.extend(undetachable_volumes_note(situation, member));
@@ -55,10 +50,11 @@ pub(super) fn plan_out_of_service(
     MoveSteps {
         to: sole_candidate.map(Node::name),
         summary: format!(
-            "{pod_name} is down because {source} is down; the out-of-service taint makes Kubernetes force-delete the \
-             pods there and detach their volumes; nothing is copied"
+            "{pod_name} is down with {source}; the taint makes Kubernetes force-delete the pods there, and detach their volumes"
         ),
-        retained_notes: Vec::new(),
+        retained_notes: Vec::from_iter((!already_tainted).then(|| {
+            format!("{source} keeps the taint; when it is back, remove that with `{}`", situation.cleanup_command())
+        })),
         notes,
         confirmations: if already_tainted { Vec::new() } else { vec![node_off_confirmation(source)] },
         max_downtime: None,
@@ -89,7 +85,7 @@ fn add_taint_phase(situation: &Situation<'_>, member: &MemberVolumes<'_>, to: Op
     Phase { holds_after_absence: super::roles_known(situation, member), ..Phase::of([step]) }
 }
 
-/// Notes on the side effects of the taint, and on how to remove it.
+/// Notes on the side effects of the taint.
 fn taint_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<String> {
     let source = &member.node.meta.name;
     let mut notes = Vec::new();
@@ -117,10 +113,6 @@ fn taint_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Str
             set.name
         ))
     }));
-    notes.push(format!(
-        "{source} keeps the taint, and no pod starts there: when it is back, remove the taint with `{}`",
-        situation.cleanup_command()
-    ));
     notes
 }
 
@@ -139,7 +131,9 @@ fn second_primary_note(situation: &Situation<'_>, member: &MemberVolumes<'_>) ->
     let has_manager = situation.topology.has_failover_manager();
     let primary = current_primary(situation, member).filter(|_| !has_manager)?;
     let pod_name = &member.row.pod;
-    Some(format!("{primary} is the primary: if {pod_name} was the primary before, it restarts as a second primary"))
+    Some(format!(
+        "{primary} is the primary: if it has replaced {pod_name} in that role, that restarts as a second primary"
+    ))
 }
 
 /// The current primary, if the role of the member is unknown.

@@ -21,11 +21,18 @@ fn is_essential(finding: &MergedFinding) -> bool {
     finding.severity != Severity::Note || matches!(finding.code, Code::UnfinishedRun | Code::CredentialsMissing)
 }
 
+/// Whether it warns of a risk, while something else is broken now.
+fn can_wait(finding: &MergedFinding, report: &Report) -> bool {
+    let is_broken = |one: &MergedFinding| one.severity != Severity::Note && !one.code.is_precaution();
+    finding.severity == Severity::Warning && finding.code.is_precaution() && report.causes().any(is_broken)
+}
+
 /// Writes the notes, a running change and the problems, so that the last command on the screen is one that helps.
 pub(super) fn write(out: &mut String, report: &Report, omit: Omit, layout: Layout, screen: &Screen) {
     let is_urgent = layout.width == Width::Default
         && report.first_problem().is_some_and(|first| first.severity == Severity::Critical);
-    let (mut notes, problems): (Vec<_>, Vec<_>) = report.causes().partition(|one| one.severity == Severity::Note);
+    let (mut notes, mut problems): (Vec<_>, Vec<_>) = report.causes().partition(|one| one.severity == Severity::Note);
+    problems.retain(|problem| omit < Omit::Risks || !can_wait(problem, report));
     notes.retain(|note| {
         !(omit >= Omit::Notes && !is_essential(note)
             || is_running_change(note)
@@ -65,7 +72,7 @@ impl Block<'_> {
         let (indent, is_wide) = (self.indent, self.layout.width == Width::Wide);
         let (word, prefix_style) = label(cause);
         let prefix = format!("{word:indent$}");
-        let is_brief = self.omit >= Omit::Explanations && !is_essential(cause);
+        let is_brief = self.omit >= Omit::Explanations && (!is_essential(cause) || can_wait(cause, report));
         let with_code = |finding: &MergedFinding| format!("{} [{}]", finding.message, finding.code);
         let message = if is_wide {
             with_code(cause)

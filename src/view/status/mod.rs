@@ -26,6 +26,8 @@ enum Omit {
     Notes,
     /// What follows from a cause.
     Consequences,
+    /// Warnings of risks, while something is broken.
+    Risks,
 }
 
 /// Writes the screen of one database, from the reports of its StatefulSets.
@@ -46,8 +48,9 @@ pub fn render(sets: &[Report], layout: Layout, screen: &Screen) -> String {
             plain.lines().map(|line| text::rows(line, columns)).sum::<usize>() < rows
         })
     };
-    let omit = [Omit::Nothing, Omit::Details, Omit::Explanations, Omit::Notes].into_iter().find(fits);
-    draw(report, sets, omit.unwrap_or(Omit::Consequences), layout, screen)
+    let omit =
+        [Omit::Nothing, Omit::Details, Omit::Explanations, Omit::Notes, Omit::Consequences].into_iter().find(fits);
+    draw(report, sets, omit.unwrap_or(Omit::Risks), layout, screen)
 }
 
 /// Writes only the verdict and the table, for the end of a change.

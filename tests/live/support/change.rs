@@ -89,7 +89,7 @@ impl Running {
         let mut has_chosen = false;
         let word = eventually("a question", || {
             let output = self.output();
-            if output.contains("member to promote") && !std::mem::replace(&mut has_chosen, true) {
+            if output.contains("choose a candidate") && !std::mem::replace(&mut has_chosen, true) {
                 self.answer("");
             }
             assert!(!output.contains("refused"), "{output}");

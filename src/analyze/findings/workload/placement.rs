@@ -6,7 +6,7 @@ use itertools::Itertools;
 
 use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::findings::storage::volumes;
-use crate::model::{Code, Finding, Resource, Severity};
+use crate::model::{Code, Finding, Remedy, Request, Resource, Severity};
 use crate::phrase;
 
 /// Maximum number of free nodes or zones in a message.
@@ -113,7 +113,13 @@ fn report_colocated(
     findings: &mut Vec<Finding>,
 ) {
     let why = format!("if that {domain} fails, {} of {} members are down", members.len(), database.replicas());
+    // A migration leaves the node, but not always the zone. The last member is the least likely to be the primary.
+    let remedy = members.last().filter(|_| code == Code::NodeShared).map(|last| {
+        let action = format!("move {} away; anti-affinity in the template prevents this", last.name);
+        Remedy::new(action, database.first().plugin(Request::Migrate(last.name.clone())))
+    });
     for ordinal in members {
-        findings.push(Finding::new(Severity::Warning, code, &ordinal.name, predicate).why(why.clone()));
+        let finding = Finding::new(Severity::Warning, code, &ordinal.name, predicate).why(why.clone());
+        findings.push(remedy.clone().into_iter().fold(finding, Finding::remedy));
     }
 }

@@ -101,7 +101,7 @@ fn a_member_whose_volumes_are_reattached_is_only_evicted() {
     let pause = plan.downtime().unwrap();
     assert_eq!((*pause.start(), *pause.end()), (1, 2), "the member is down for these");
     assert!(
-        plan.notes[0].contains("pvc/data-db-2 is reattached: disk.example.com detaches pv/pv-2 from node-3"),
+        plan.notes[0].contains("pvc/data-db-2 is reattached: disk.example.com detaches it from node-3"),
         "{:?}",
         plan.notes
     );
