@@ -58,6 +58,8 @@ pub(crate) fn patronictl(namespace: &Namespace, pod: &str, words: &[&str]) -> St
 #[test]
 fn switchovers_migration_scale_down_and_failover_of_patroni_lose_no_data() {
     let namespace = start();
+    members(&namespace);
+    assert_eq!(namespace.console(&["pat", "--", "-Atc", "SELECT pg_is_in_recovery()"]), "f");
     status_shows_leader_pause_and_lag(&namespace);
     let read = |pod: &str| sql(&namespace, pod, "SELECT count(*), sum(n) FROM t");
     a_primary_is_migrated(&namespace, "pat", &read);
