@@ -30,8 +30,12 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         // A removed member reports it itself. Without a response it counts as removed if all listed members belong to other pods.
         // It hears of its removal only with its next heartbeat, and lists the others until then.
         let is_late = |answer: &Answer| members.iter().any(|member| answer.hello.hosts.contains(&member.host));
+        // Afterwards it lists nobody; 4.2 still names the replica set.
+        let has_left = |Answer { hello, .. }: &Answer| {
+            hello.set_name.as_ref().is_none_or(|name| *name == status.set && hello.hosts.is_empty() && !hello.secondary)
+        };
         return match probed.server() {
-            Some(answer) if answer.hello.is_writable_primary || answer.hello.set_name.is_some() && !is_late(answer) => {
+            Some(answer) if answer.hello.is_writable_primary || !(has_left(answer) || is_late(answer)) => {
                 Removal::refused(vec![other_cluster(&request.name)])
             }
             None if members.iter().any(|member| pod_of(member).is_none()) => {

@@ -184,6 +184,12 @@ fn a_removed_member_is_not_confused_with_a_listed_member_of_another_statefulset(
     assert_eq!(refusals(&outputs), [why]);
     let own = probe_stdout("orders-mongo-2", "mongodb", &output("removed", 2));
     assert_eq!(refusals(&[outputs.clone(), vec![own]].concat()), [] as [&str; 0]);
+    for (set, count) in [("orders", 0), ("other", 1)] {
+        let as_in_4_2 =
+            output("removed", 2).replace(r#""isreplicaset""#, &format!(r#""setName":"{set}","isreplicaset""#));
+        let own = probe_stdout("orders-mongo-2", "mongodb", &as_in_4_2);
+        assert_eq!(refusals(&[outputs.clone(), vec![own]].concat()).len(), count);
+    }
     let own = probe_stdout("orders-mongo-2", "mongodb", &output("standalone", 0));
     let why = "copyKept: orders-mongo-2 is not in the cluster of the remaining members, but serves data of its own";
     assert_eq!(refusals(&[outputs, vec![own]].concat()), [why]);
