@@ -77,6 +77,11 @@ pub(super) fn is_online(row: &GroupRow) -> bool {
     row.state == ONLINE
 }
 
+/// Whether the group could make a member its primary without help.
+pub(super) fn is_electable(server: &Server) -> bool {
+    server.own_row().is_some_and(is_online) && has_majority(server)
+}
+
 /// Whether a member reaches the majority of its group.
 fn has_majority(server: &Server) -> bool {
     let reachable = server.group.iter().filter(|row| row.state != UNREACHABLE).count();

@@ -321,6 +321,12 @@ fn a_replication_group_is_read_from_its_members_views() {
 }
 
 #[test]
+fn a_group_whose_primary_does_not_respond_keeps_its_majority() {
+    assert!(!scene_of(MY, "group-healthy", &["db-1", "db-2"]).has_lost_majority);
+    assert!(scene_of(MY, "group-lost", &["db-1"]).has_lost_majority);
+}
+
+#[test]
 fn members_outside_their_group_are_standalone_primaries() {
     let offline = scene(MY, "group-offline");
     assert_eq!(roles(&offline), [Some(Role::Primary); 3]);

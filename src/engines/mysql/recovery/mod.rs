@@ -88,6 +88,10 @@ impl Group {
 }
 
 impl Recovery for Group {
+    fn can_elect(&self, answers: &ProbeAnswers<'_>) -> bool {
+        answers.parse(Server::read).servers().any(super::group::is_electable)
+    }
+
     fn position(&self, answers: &ProbeAnswers<'_>, pod: &PodName) -> Option<String> {
         let probed_pods = answers.parse(Server::read);
         let server = probed_pods.answer_of(pod.as_str()).ok()?;
