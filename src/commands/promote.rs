@@ -96,7 +96,7 @@ pub async fn run(mut args: Args, context: &Context) -> Result<(), Failure> {
     let cluster = Cluster::connect(&context.connect).await?;
     let name = &args.find_database(context, &cluster).await?;
     let mut change = args.plan.change(context, &cluster);
-    let input = args.plan.engine.plan_input(name);
+    let input = PlanInput { attachments: args.failover, ..args.plan.engine.plan_input(name) };
     if args.failover {
         // Every check waits this long for the failed primary, while clients cannot write.
         change.probe_timeout = Some(Timeout::seconds(input.probe_timeout.as_secs().max(1)));

@@ -328,6 +328,12 @@ impl<'a> Situation<'a> {
         self.node(node).is_some_and(|node| !node.is_ready() && !node.is_out_of_service())
     }
 
+    /// A node that is down or deleted, and to which a volume is still attached. Kubernetes detaches it after six minutes.
+    pub(super) fn stranded_on(&self, volume: &Volume) -> Option<&NodeName> {
+        let attachments = self.snapshot.attachments.iter().filter(|one| one.volume == Some(volume.name()));
+        attachments.map(|one| &one.node).find(|node| !self.node(node).is_some_and(Node::is_ready))
+    }
+
     /// The command that removes a pod without its kubelet.
     pub(super) fn force_deletion(&self, pod: &PodName) -> Command {
         Command::change(self.namespace(), Change::ForceDeletePod(pod.clone()))

@@ -23,6 +23,8 @@ enum Loss {
     Death,
     /// The Node is deleted before the failover. It registers again after the rebuild.
     DeletedBefore,
+    /// The same, but the pod is gone too, and its successor waits for the volume on another node.
+    Rescheduled,
     /// The Node is deleted after the failover, and registers again.
     DeletedAfter,
 }
@@ -70,6 +72,8 @@ roads! {
     mysql_hangs_on_a_zonal_volume: MYSQL, "network-zonal", Hang;
     valkey_hangs_on_a_local_volume: VALKEY, "local-path", Hang;
     postgres_dies_on_a_network_volume: POSTGRES, "network", Death;
+    postgres_is_rescheduled_without_its_network_volume: POSTGRES, "network", Rescheduled;
+    redis_is_rescheduled_without_its_network_volume: REDIS, "network", Rescheduled;
     mariadb_dies_on_a_local_volume: MARIADB, "local-path", Death;
     valkey_dies_on_a_zonal_volume: VALKEY, "network-zonal", Death;
 }
@@ -98,15 +102,21 @@ fn road(engine: Engine, class: &str, loss: Loss) {
     let delete_node = || run("kubectl", &["delete", "node", &node.name]).ok();
     let dead = node.kill();
     node.until_down();
-    if loss == Loss::DeletedBefore {
+    if matches!(loss, Loss::DeletedBefore | Loss::Rescheduled) {
         delete_node();
+    }
+    if loss == Loss::Rescheduled {
+        crate::support::eventually("a pod on another node", || {
+            let found = db.namespace.kubectl(&["get", "pod", &first, "-o", "jsonpath={.spec.nodeName}"]).stdout;
+            if found.is_empty() || found == node.name { Err(found) } else { Ok(()) }
+        });
     }
     let (failover, took) = db.type_command(&db.suggested("--failover"));
     assert!(failover.code == 0 && failover.stderr.contains("writes work again"), "{failover:?}");
     db.until_written(1);
     proves(format!("the failover has ended {took:.1?} after its confirmation"));
 
-    if matches!(loss, Loss::Death | Loss::DeletedBefore) {
+    if matches!(loss, Loss::Death | Loss::DeletedBefore | Loss::Rescheduled) {
         db.rebuild_as_printed(&failover.stderr);
         drop(dead);
         assert_mended(&db, loss);

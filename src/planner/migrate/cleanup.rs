@@ -104,7 +104,7 @@ fn old_volumes<'a>(situation: &Situation<'a>, member: &PodName) -> Vec<&'a Volum
             && !situation.snapshot.claims.iter().any(|claim| claim.volume == Some(volume.name()))
     };
     volumes.extend(situation.snapshot.volumes.iter().filter(is_orphaned));
-    volumes.retain(|volume| volume.reclaim_policy == "Retain" || attached_to(situation, volume).is_none());
+    volumes.retain(|volume| volume.reclaim_policy == "Retain" || situation.stranded_on(volume).is_none());
     volumes
 }
 
@@ -142,12 +142,6 @@ fn lost_node(situation: &Situation<'_>, volume: &Volume) -> Option<NodeName> {
     situation.pinned_node(volume).map(NodeName).filter(|node| !situation.node(node).is_some_and(Node::is_ready))
 }
 
-/// A node to which an unused volume is still attached. Kubernetes detaches it from one that is down after six minutes.
-fn attached_to<'a>(situation: &Situation<'a>, volume: &Volume) -> Option<&'a NodeName> {
-    let attachments = situation.snapshot.attachments.iter().filter(|one| one.volume == Some(volume.name()));
-    attachments.map(|one| &one.node).find(|node| !situation.node(node).is_some_and(Node::is_ready))
-}
-
 fn check_last_copy(situation: &Situation<'_>) -> Option<Objection> {
     let mut findings = situation.database.findings.iter();
     let finding = findings.find(|one| matches!(one.code, Code::VolumeLastCopy | Code::PrimaryRestartsEmpty))?;
@@ -183,7 +177,7 @@ fn contents_note(situation: &Situation<'_>, member: &PodName, volume: &Volume) -
 
 fn not_erased_note(situation: &Situation<'_>, volume: &Volume) -> Option<String> {
     let name = &volume.meta.name;
-    if let Some(node) = attached_to(situation, volume) {
+    if let Some(node) = situation.stranded_on(volume) {
         return Some(format!(
             "pv/{name} is erased once Kubernetes has detached it from node/{node}, which takes minutes"
         ));
@@ -209,7 +203,7 @@ fn delete_volume_step(situation: &Situation<'_>, member: &PodName, volume: &Volu
         requires: situation.node_of(member).map(is_ready).into_iter().chain([claims_kept]).collect(),
         effect: Effect::DeleteVolume { volume: volume_ref, orphaned },
         applied_when: AppliedWhen::Idempotent,
-        ensures: Vec::from_iter(attached_to(situation, volume).is_none().then_some(gone)),
+        ensures: Vec::from_iter(situation.stranded_on(volume).is_none().then_some(gone)),
         undo: Undo::Impossible { why: format!("{deleted} pv/{} is deleted", volume.meta.name) },
         timeout: DELETE_VOLUME_TIMEOUT,
     }

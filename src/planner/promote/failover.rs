@@ -50,9 +50,16 @@ fn cordoned_node<'f>(situation: &Situation<'_>, failed: &'f FailedPrimary) -> Op
     failed.node.as_ref().filter(is_cordoned).filter(|_| situation.pinned_node_of(&failed.pod).is_some())
 }
 
+/// A failed or deleted node that still has a volume of the primary attached, although its pod was replaced by one on a working node.
+fn former_node<'s>(situation: &'s Situation<'_>, failed: &FailedPrimary) -> Option<&'s NodeName> {
+    failed.node.as_ref().filter(|_| failed.node_ready)?;
+    let mut volumes = situation.snapshot.volumes_of(situation.set_of(failed.pod.as_str()), &failed.pod);
+    volumes.find_map(|(_, volume)| situation.stranded_on(volume))
+}
+
 /// The node that the user must confirm to be off.
-fn silent_node<'f>(situation: &Situation<'_>, failed: &'f FailedPrimary) -> Option<&'f NodeName> {
-    failed.node.as_ref().filter(|node| situation.is_silent(node))
+fn silent_node<'f>(situation: &'f Situation<'_>, failed: &'f FailedPrimary) -> Option<&'f NodeName> {
+    former_node(situation, failed).or(failed.node.as_ref()).filter(|node| situation.is_silent(node))
 }
 
 /// Preconditions of the promotion: the failed primary is fenced, unless a failover manager decides who accepts writes,
@@ -358,7 +365,7 @@ pub(in crate::planner) fn rejoin(
 pub(in crate::planner) fn absent(situation: &Situation<'_>, failed: &FailedPrimary) -> AbsentMember {
     let is_fenced = !situation.topology.has_failover_manager();
     let cordoned = cordoned_node(situation, failed).filter(|_| failed.lost_node().is_none());
-    let node = failed.lost_node().or(cordoned).cloned();
+    let node = failed.lost_node().or(cordoned).or(former_node(situation, failed)).cloned();
     AbsentMember { pod: failed.pod.clone(), node, is_cordoned: cordoned.is_some(), is_fenced }
 }
 
@@ -366,7 +373,8 @@ pub(in crate::planner) fn absent(situation: &Situation<'_>, failed: &FailedPrima
 pub(in crate::planner) fn can_start(situation: &Situation<'_>, failed: &FailedPrimary) -> Result<(), String> {
     let mut fenced = unresponsive(situation);
     fenced.retain(|pod| situation.is_fenced(pod));
-    match (failed.lost_node(), cordoned_node(situation, failed), awaited_member(situation, &failed.pod, &fenced)) {
+    let lost = failed.lost_node().or(former_node(situation, failed));
+    match (lost, cordoned_node(situation, failed), awaited_member(situation, &failed.pod, &fenced)) {
         (Some(node), ..) => Err(format!("node/{node} is down")),
         (_, Some(node), _) => Err(format!("node/{node} is cordoned")),
         (.., Some(first)) => Err(format!("{first} must rejoin first (OrderedReady)")),
