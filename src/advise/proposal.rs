@@ -40,7 +40,7 @@ impl Checker<'_> {
         match (objections.iter().find(|one| !one.can_be_overridden()), objections.first()) {
             (Some(Objection { measured, hint, .. }), _) => {
                 let hint = hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default();
-                Verdict::Withheld(format!("not with this plugin now: {measured}{hint}"))
+                Verdict::Withheld(format!("`{}` refuses that now: {measured}{hint}", proposal.name()))
             }
             (None, Some(first)) => {
                 Verdict::Withheld(format!("`{}` refuses that without an override: {}", proposal.name(), first.measured))

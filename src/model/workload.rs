@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use itertools::Itertools;
+
 use super::ClaimName;
 use super::{ContainerName, Meta, PodName, SchedulingRules, Selector, Subject, WorkloadName};
 
@@ -119,7 +121,7 @@ impl Workload {
             || self.template.containers.iter().filter(|one| one.name == *container).flat_map(|one| &one.mounts);
         let is_shared = |volume: &str| is_writable(volume) && mounts().any(|(own, _)| own == volume);
         let shared = self.template.init_mounts.iter().filter(|(_, volume)| is_shared(volume));
-        shared.map(|(init, volume)| format!("{init} writes to volume {volume}")).collect()
+        shared.unique_by(|(init, _)| init).map(|(init, volume)| format!("{init} writes to volume {volume}")).collect()
     }
 
     /// Whether a user means it by this name: its own, or that of its database.

@@ -93,7 +93,11 @@ fn notes(outline: &Outline) -> Vec<String> {
     let node = &outline.node;
     let leaving = || outline.members().map(|(_, member)| member).filter(|member| member.objections.is_empty());
     let has = |way| leaving().any(|member| member.way == way);
+    let exchanges = leaving().flat_map(|member| &member.switchover).any(|switchover| switchover.is_exchange);
     let ways = [
+        exchanges.then(|| {
+            format!("In an exchange, the primary restarts on the volumes of that replica, which gets those on {node}.")
+        }),
         has(Way::Stop).then(|| {
             format!(
                 "Members that stop are down until {node} is uncordoned; their volumes stay. If it will not come back, use \

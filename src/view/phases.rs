@@ -110,7 +110,12 @@ fn title(plan: &Plan, part: Part) -> Option<String> {
 /// Writes what the user accepts with the answer.
 pub(super) fn write_consequences(out: &mut String, plan: &Plan, screen: &Screen) {
     let mut lines = cost(plan);
-    lines.extend(plan.steps().zip(1..).find_map(|(step, number): (_, usize)| match &step.undo {
+    // In an exchange, that step has no line of its own.
+    let mut named = plan.steps().zip(1_usize..).map(|(step, number)| {
+        let is_hidden = matches!(plan.goal, Goal::Exchange { .. });
+        (step, if is_hidden { format!("{number} ({})", step.effect) } else { number.to_string() })
+    });
+    lines.extend(named.find_map(|(step, number)| match &step.undo {
         Undo::PointOfNoReturn { .. } if !has_way_back(plan) => Some(("no undo", format!("after step {number}"))),
         Undo::PointOfNoReturn { why, .. } => Some(("no undo", format!("after step {number}; {why}"))),
         Undo::Impossible { why } => Some(("no undo", format!("of step {number}: {why}"))),

@@ -182,6 +182,7 @@ fn a_pipeline_passes_without_access_to_kubelets_only_if_it_does_without_the_usag
     scene.forbid("get nodes/proxy");
     assert!(scene.run(&["status", "--check"]).expect_exit(8).contains("--no-usage"));
     scene.run(&["status", "--check", "--no-usage"]).expect_exit(0);
+    scene.run(&["status", "--wait", "--timeout", "5s"]).expect_exit(0);
 }
 
 #[test]

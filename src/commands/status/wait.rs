@@ -38,7 +38,9 @@ impl StatusView<'_> {
                 Ok(collected) if collected.snapshot.workloads.is_empty() => {
                     return Err(Failure::new(FailureKind::Findings, self.nothing_found()));
                 }
-                Ok(collected) => {
+                Ok(mut collected) => {
+                    // Few pipelines may ask kubelets, and members are in sync without that.
+                    collected.snapshot.gaps.retain(|gap| gap.resource != Resource::Usage);
                     let (awaited, first) = self.awaited(&collected.snapshot);
                     hint = first;
                     awaited

@@ -132,7 +132,7 @@ fn second_primary_note(situation: &Situation<'_>, member: &MemberVolumes<'_>) ->
     let primary = current_primary(situation, member).filter(|_| !has_manager)?;
     let pod_name = &member.row.pod;
     Some(format!(
-        "{primary} is the primary: if it has replaced {pod_name} in that role, that restarts as a second primary"
+        "stop here if somebody promoted {primary} by hand after {pod_name} had failed: there would be a second primary"
     ))
 }
 

@@ -207,7 +207,7 @@ fn the_notes_warn_of_a_second_primary_and_of_volumes_that_cannot_be_detached() {
     let notes = |change: fn(&mut TestCluster)| plan(&cluster_with_node_off(change)).notes.join("; ");
     assert!(!notes(|_| ()).contains("second primary"), "db-2 is known to be a replica");
     let role_unknown = notes(|cluster| cluster.member(2).role = Known::Unknown("no answer".to_owned()));
-    assert!(role_unknown.contains("db-0 is the primary: if it has replaced db-2"), "{role_unknown}");
+    assert!(role_unknown.contains("if somebody promoted db-0 by hand after db-2"), "{role_unknown}");
     let unknown = notes(TestCluster::without_roles);
     assert!(!unknown.contains("second primary"), "no primary is known: {unknown}");
     let loose = notes(|cluster| cluster.snapshot.attachments.clear());
