@@ -14,7 +14,7 @@ use crate::cluster::ConnectArgs;
 use crate::commands::complete;
 use crate::commands::completion::{PROGRAM, VARIABLE};
 use crate::commands::namespace_args::NamespaceArgs;
-use crate::commands::records::Records;
+use crate::commands::records::{self, Records};
 use crate::commands::{Command, Context};
 use crate::failure::{Failure, FailureKind};
 use crate::ui::{ColourChoice, Settings, Ui, Verbosity, start_debug_log};
@@ -83,6 +83,7 @@ pub fn main(args: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
     }
     let parser = if args.contains(&"-h".into()) { help::shorten(parser()) } else { parser() };
     let args = words::translate(&parser, args);
+    let expects_result = words::expects_result(&parser, &args);
     let cli = match parser
         .try_get_matches_from(args)
         .map_err(words::with_tip)
@@ -92,6 +93,9 @@ pub fn main(args: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
         Err(error) => {
             // Help goes to stdout and is a success, usage errors go to stderr. A closed pipe is not an error.
             let _ = error.print();
+            if error.use_stderr() && expects_result {
+                let _ = Ui::of_process(Settings::default()).print(&records::usage_error(&error).line(now()));
+            }
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(FailureKind::Usage.exit_code()));
         }
     };

@@ -50,6 +50,15 @@ pub(super) fn translate(parser: &Command, mut args: Vec<OsString>) -> Vec<OsStri
     args
 }
 
+/// Whether the words ask for a change with `-o json`, even if they cannot be parsed.
+pub(super) fn expects_result(parser: &Command, args: &[OsString]) -> bool {
+    let command = args.iter().skip(1).find_map(|word| parser.find_subcommand(word));
+    let is_change = command.is_some_and(|command| command.get_arguments().any(|arg| arg.get_id() == "yes"));
+    let in_one_word = args.iter().any(|word| ["-ojson", "-o=json", "--output=json"].iter().any(|flag| word == flag));
+    let in_two_words = args.windows(2).any(|pair| (pair[0] == "-o" || pair[0] == "--output") && pair[1] == "json");
+    is_change && (in_one_word || in_two_words)
+}
+
 /// Suggests a command by the meaning of an unknown one. clap goes by its spelling.
 pub(super) fn with_tip(mut error: clap::Error) -> clap::Error {
     if let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand)

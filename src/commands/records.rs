@@ -3,6 +3,8 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
+use itertools::Itertools;
+
 use super::Context;
 use crate::failure::{Failure, FailureKind};
 use crate::model::Objection;
@@ -83,6 +85,14 @@ impl Context {
         // A closed pipe must not stop a run between two steps.
         let _ = self.ui.print(&record.line((self.now)()));
     }
+}
+
+/// The result of a command line that cannot be parsed.
+pub fn usage_error(error: &clap::Error) -> Record {
+    // The usage and tips follow the first paragraph.
+    let message = error.to_string().lines().take_while(|line| !line.is_empty()).map(str::trim).join(" ");
+    let failure = Failure::new(FailureKind::Usage, message.trim_start_matches("error: "));
+    Record::Result(failed(Summary::default(), &failure))
 }
 
 fn failed(so_far: Summary, failure: &Failure) -> Summary {

@@ -53,6 +53,8 @@ fn every_end_has_a_result() {
         ("scale-down q --by 1 --yes", "refused"),
         ("scale-down q --by 1 --allow data-loss", "refused"),
         ("promote missing", "error"),
+        ("promote q --no-such-flag", "error"),
+        ("resize q --size many", "error"),
         ("resume q --context missing", "error"),
         ("scale-down q --by 1 --allow data-loss --yes --timeout 1s", "stopped"),
         ("restart q --yes", "locked"),
