@@ -2,12 +2,13 @@
 
 use std::fmt::Write as _;
 
+use super::paragraph::Paragraph;
 use super::style::{BAD, CRITICAL, DIM, GOOD, PLAIN, WARNING, paint};
 use super::table::{self, Cell, Column};
 use super::{Layout, Screen, text};
 use crate::analyze::facts::{Row, Safe, is_peer_cluster};
 use crate::analyze::report::Report;
-use crate::model::{Code, Known, Namespace, PodName, Role, Severity, WorkloadName};
+use crate::model::{Known, Namespace, PodName, Role, Severity, WorkloadName};
 use crate::phrase;
 
 /// The list's line for one StatefulSet, so that its report can be dropped.
@@ -137,32 +138,32 @@ fn findings(report: &Report) -> Findings {
         notes: count(Severity::Note),
         worst: report
             .first_problem()
-            .or_else(|| {
-                report.causes().find(|note| matches!(note.code, Code::CredentialsMissing | Code::UnfinishedRun))
-            })
+            .or_else(|| report.causes().find(|note| note.is_essential()))
             .map(|finding| finding.message_after(&named).to_string())
             .map(|message| text::clean(&report.head.verdict.with_alarm(&message)).into_owned()),
     }
 }
 
-/// Writes the lines and, on a terminal, a summary.
+/// Writes the lines and, on a terminal, a summary. Findings that do not fit into the table follow it.
 pub fn render(lines: &[Line], namespaces: Namespaces, layout: Layout, screen: &Screen) -> String {
     let mut columns = columns(lines, namespaces);
     if !layout.no_headers {
         columns.retain(|column| column.rank == 0 || column.is_filled());
     }
-    // Findings get the remaining width, but at least `MIN_FINDINGS_WIDTH`.
     let max_width = layout.available_width(screen);
-    columns.push(findings_column(lines, max_width.map(|_| MIN_FINDINGS_WIDTH), screen));
-    table::fit(&mut columns, max_width);
-    if let Some(max_width) = max_width {
-        shorten_names(&mut columns, lines, max_width, screen);
+    columns.push(findings_column(lines, Findings::count_and_worst));
+    let is_too_wide = max_width.is_some_and(|max_width| table::excess(&columns, max_width) > 0);
+    if let Some(max_width) = max_width.filter(|_| is_too_wide) {
+        columns.pop();
+        columns.push(findings_column(lines, Findings::count));
+        table::fit(&mut columns, Some(max_width));
+        shorten_names(&mut columns, max_width, screen);
     }
-    let left = max_width.map(|max_width| table::last_column_width(&columns, max_width));
-    columns.pop();
-    columns.push(findings_column(lines, left, screen));
     let mut out = String::new();
     table::write(&mut out, &columns, !layout.no_headers, max_width, screen);
+    if is_too_wide && !layout.no_headers {
+        write_worst_findings(&mut out, lines, namespaces, screen);
+    }
     if !layout.no_headers && screen.width.is_some() && lines.len() > 1 {
         out.push('\n');
         out.push_str(&paint(DIM, &total(lines), screen.colour));
@@ -171,19 +172,34 @@ pub fn render(lines: &[Line], namespaces: Namespaces, layout: Layout, screen: &S
     out
 }
 
-/// Columns that are reserved for findings before less important columns are shown.
-const MIN_FINDINGS_WIDTH: usize = 28;
-/// Messages are not cut to fewer columns than this.
-const MIN_MESSAGE_WIDTH: usize = 10;
+/// The findings of at most this many databases follow the table.
+const MAX_FINDINGS: usize = 6;
 /// Names are not cut to fewer columns than this.
 const MIN_NAME_WIDTH: usize = 12;
 
-/// Shortens namespaces and names, but only if the table is too wide even without the messages: users need the names for commands.
-fn shorten_names(columns: &mut [Column], lines: &[Line], max_width: usize, screen: &Screen) {
-    let messages = columns.last().map_or(0, Column::width) - findings_column(lines, Some(0), screen).width();
-    if table::excess(columns, max_width) <= messages {
-        return;
+/// Writes the worst finding of each database, the critical ones first.
+fn write_worst_findings(out: &mut String, lines: &[Line], namespaces: Namespaces, screen: &Screen) {
+    let mut found: Vec<_> = lines.iter().filter_map(|line| Some((line, line.findings.worst.as_ref()?))).collect();
+    found.sort_by_key(|(line, _)| (line.findings.critical == 0, line.findings.warnings == 0));
+    if !found.is_empty() {
+        out.push('\n');
     }
+    for (line, message) in found.iter().take(MAX_FINDINGS) {
+        let body = &match namespaces {
+            Namespaces::Shown => format!("{} in {}: {message}", line.name, line.namespace),
+            Namespaces::Hidden => format!("{}: {message}", line.name),
+        };
+        Paragraph { prefix: "", prefix_style: PLAIN, body, body_style: line.findings.style(), indent: 2 }
+            .write(out, screen);
+    }
+    if found.len() > MAX_FINDINGS {
+        let more = format!("and {} more; -o wide shows all\n", found.len() - MAX_FINDINGS);
+        out.push_str(&more);
+    }
+}
+
+/// Shortens namespaces and names if the table is still too wide.
+fn shorten_names(columns: &mut [Column], max_width: usize, screen: &Screen) {
     for title in ["NAMESPACE", "NAME"] {
         let excess = table::excess(columns, max_width);
         if let Some(column) = columns.iter_mut().find(|column| column.title == title) {
@@ -192,12 +208,12 @@ fn shorten_names(columns: &mut [Column], lines: &[Line], max_width: usize, scree
     }
 }
 
-fn findings_column(lines: &[Line], max_width: Option<usize>, screen: &Screen) -> Column {
-    Column {
-        title: "FINDINGS",
-        rank: 0,
-        cells: lines.iter().map(|line| line.findings.cell(max_width, screen)).collect(),
-    }
+fn findings_column(lines: &[Line], text: fn(&Findings) -> String) -> Column {
+    let cell = |line: &Line| match line.worst() {
+        Some(_) => Cell::styled(text(&line.findings), line.findings.style()),
+        None => Cell::none(),
+    };
+    Column { title: "FINDINGS", rank: 0, cells: lines.iter().map(cell).collect() }
 }
 
 fn columns(lines: &[Line], namespaces: Namespaces) -> Vec<Column> {
@@ -244,7 +260,7 @@ fn safe_cell(line: &Line) -> Cell {
 }
 
 impl Findings {
-    fn count_summary(&self) -> String {
+    fn count(&self) -> String {
         let kinds = [(self.critical, "critical"), (self.warnings, "warning"), (self.notes, "note")];
         let (count, noun) = kinds.into_iter().find(|(count, _)| *count > 0).unwrap_or((0, ""));
         match noun {
@@ -253,21 +269,16 @@ impl Findings {
         }
     }
 
-    fn cell(&self, max_width: Option<usize>, screen: &Screen) -> Cell {
-        let style = match (self.critical, self.warnings, self.notes) {
-            (0, 0, 0) => return Cell::none(),
-            (0, 0, _) => DIM,
-            (0, ..) => WARNING,
+    fn count_and_worst(&self) -> String {
+        self.worst.as_ref().map_or_else(|| self.count(), |worst| format!("{}: {worst}", self.count()))
+    }
+
+    fn style(&self) -> anstyle::Style {
+        match (self.critical, self.warnings) {
+            (0, 0) => DIM,
+            (0, _) => WARNING,
             _ => CRITICAL,
-        };
-        let mut text = self.count_summary();
-        if let Some(worst) = &self.worst {
-            let left = max_width.map_or(usize::MAX, |max_width| max_width.saturating_sub(text.len() + 2));
-            if left >= MIN_MESSAGE_WIDTH {
-                text = format!("{text}: {}", text::cut(worst, left, screen.unicode));
-            }
         }
-        Cell::styled(text, style)
     }
 }
 

@@ -139,12 +139,6 @@ pub(super) fn excess(columns: &[Column], width: usize) -> usize {
     required_width(columns, NARROW_GAP).saturating_sub(width)
 }
 
-/// The maximum width of the last column in a table that fits into `width`.
-pub(super) fn last_column_width(columns: &[Column], width: usize) -> usize {
-    let last = columns.last().map_or(0, Column::width);
-    width.saturating_sub(required_width(columns, gap(columns, Some(width))).saturating_sub(last))
-}
-
 /// Writes the table. `width` is that of the screen, if the table has to fit.
 pub(super) fn write(out: &mut String, columns: &[Column], headers: bool, width: Option<usize>, screen: &Screen) {
     let mut table = Layouter::new();

@@ -47,16 +47,6 @@ pub fn width(text: &str) -> usize {
     text.width()
 }
 
-/// Cuts a cleaned string to `columns`, with an ellipsis.
-pub fn cut(text: &str, columns: usize, unicode: bool) -> Cow<'_, str> {
-    if width(text) <= columns {
-        return Cow::Borrowed(text);
-    }
-    let dots = if unicode { "…" } else { "..." };
-    let (head, _) = split_at_width(text, columns.saturating_sub(width(dots)));
-    Cow::Owned(format!("{}{dots}", head.trim_end()))
-}
-
 /// Cuts a name to `columns`: keeps up to `start` characters, then an ellipsis, then as much of its end as fits.
 pub(super) fn cut_after(name: &str, start: usize, columns: usize, unicode: bool) -> String {
     let length = name.chars().count();
@@ -114,17 +104,6 @@ fn pieces(word: &str, max_width: usize) -> Vec<&str> {
     word.split_inclusive(|c: char| c.width() == Some(2)).collect()
 }
 
-fn split_at_width(text: &str, columns: usize) -> (&str, &str) {
-    let mut used = 0;
-    for (at, c) in text.char_indices() {
-        used += c.width().unwrap_or(0);
-        if used > columns {
-            return text.split_at(at);
-        }
-    }
-    (text, "")
-}
-
 /// The rows that a line takes on a terminal with so many columns.
 pub fn rows(line: &str, columns: usize) -> usize {
     width(line).div_ceil(columns.max(1)).max(1)
@@ -160,13 +139,5 @@ mod tests {
     fn a_command_in_backticks_stays_on_one_line() {
         assert_eq!(wrap("run `kubectl get pods`, then wait", 12, 12), ["run", "`kubectl get pods`,", "then wait"]);
         assert_eq!(wrap("`a b` or `c d", 5, 5), ["`a b`", "or `c", "d"]);
-    }
-
-    #[test]
-    fn a_cut_text_ends_with_an_ellipsis() {
-        assert_eq!(cut("one two three", 8, true), "one two…");
-        assert_eq!(cut("one two three", 8, false), "one t...");
-        assert_eq!(cut("数据库", 4, true), "数…");
-        assert_eq!(cut("fits", 4, true), "fits");
     }
 }

@@ -13,11 +13,13 @@ fn several_statefulsets_at_80_columns() {
     let lines = [reports::healthy(), reports::broken(), reports::generic(), reports::empty()];
     let lines: Vec<Line> = lines.iter().map(Line::of).collect();
     insta::assert_snapshot!(list::render(&lines, Namespaces::Hidden, Layout::default(), &AT_80), @"
-    NAME    READY   PRIMARY   LAG    PVCS   SAFE      FINDINGS
-    db      3/3     db-0      18Mi   3/3    2/3       -
-    db      2/3     NONE      2Mi    3/3    none      1 critical: NO PRIMARY; node/…
-    queue   2/3     -         -      8/9    unknown   -
-    db      0/0     -         -      -      -         -
+    NAME    READY   PRIMARY   LAG    PVCS   ORPHANED   SAFE      FINDINGS
+    db      3/3     db-0      18Mi   3/3    -          2/3       -
+    db      2/3     NONE      2Mi    3/3    1          none      1 critical
+    queue   2/3     -         -      8/9    -          unknown   -
+    db      0/0     -         -      -      2          -         -
+
+    db: NO PRIMARY; node/node-1 has been NotReady for 5m
 
     4 StatefulSets, 1 critical
     ");
@@ -29,14 +31,18 @@ fn statefulsets_in_all_namespaces() {
     insta::assert_snapshot!(list::render(&lines, Namespaces::Shown, Layout::default(), &AT_160), @"
     NAMESPACE   NAME                                                            READY   SAFE      FINDINGS
     shop        db                                                              3/3     2/3       -
-    shop        db                                                              2/3     none      1 critical: NO PRIMARY; node/node-1 has been NotReady for 5m
+    shop        db                                                              2/3     none      1 critical
     shop        queue                                                           2/3     unknown   -
     shop        db                                                              0/0     -         -
     shop        db                                                              3/3     unknown   -
     shop        db                                                              12/12   11/12     -
     shop        a-very-long-name-that-somebody-once-thought-to-be-a-good-name   3/3     2/3       -
-    shop        db                                                              2/3     2/3       1 warning: db-1 は応答しませんデータベースシステムは起動処理中で…
+    shop        db                                                              2/3     2/3       1 warning
     shop        db                                                              3/3     2/3       -
+
+    db in shop: NO PRIMARY; node/node-1 has been NotReady for 5m
+    db in shop: db-1 は応答しませんデータベースシステムは起動処理中ですしばらくしてからもう一度試してください致命的エラー 🐘🔥 and \\u{202e}desrever\\u{202c},
+      then\\u{200b}nothing
 
     9 StatefulSets, 1 critical, 1 with warnings
     ");
@@ -80,10 +86,14 @@ fn long_names_lose_their_middle() {
     let namespace = "customer-analytics-platform-production-europe-west-frankfurt-01";
     let name = "customer-analytics-warehouse-postgresql-high-availability-main1";
     insta::assert_snapshot!(list_of(&[(namespace, name), (namespace, "db"), ("shop", name)], true), @"
-    NAMESPACE     NAME                           READY  FINDINGS
-    custom…rt-01  customer-analy…lability-main1  2/3    1 critical: NO PRIMARY; nod…
-    custom…rt-01  db                             3/3    -
-    shop          customer-analy…lability-main1  3/3    -
+    NAMESPACE     NAME                                             READY  FINDINGS
+    custom…rt-01  customer-analytics-ware…high-availability-main1  2/3    1 critical
+    custom…rt-01  db                                               3/3    -
+    shop          customer-analytics-ware…high-availability-main1  3/3    -
+
+    customer-analytics-warehouse-postgresql-high-availability-main1 in
+      customer-analytics-platform-production-europe-west-frankfurt-01: NO PRIMARY;
+      node/node-1 has been NotReady for 5m
 
     3 StatefulSets, 1 critical
     ");

@@ -157,6 +157,11 @@ impl MergedFinding {
         self.caused_by.is_empty()
     }
 
+    /// Whether it is a problem, or the reason why changes are refused.
+    pub fn is_essential(&self) -> bool {
+        self.severity != Severity::Note || matches!(self.code, Code::UnfinishedRun | Code::CredentialsMissing)
+    }
+
     /// The reference by which its consequences name it.
     pub fn reference(&self) -> FindingRef {
         FindingRef { code: self.code, subject: self.subject.clone() }

@@ -16,11 +16,6 @@ fn is_running_change(finding: &MergedFinding) -> bool {
     finding.code == Code::UnfinishedRun && finding.severity == Severity::Note
 }
 
-/// Whether it is a problem, or the reason why changes are refused.
-fn is_essential(finding: &MergedFinding) -> bool {
-    finding.severity != Severity::Note || matches!(finding.code, Code::UnfinishedRun | Code::CredentialsMissing)
-}
-
 /// Whether it warns of a risk, while something else is broken now.
 fn can_wait(finding: &MergedFinding, report: &Report) -> bool {
     let is_broken = |one: &MergedFinding| one.severity != Severity::Note && !one.code.is_precaution();
@@ -34,7 +29,7 @@ pub(super) fn write(out: &mut String, report: &Report, omit: Omit, layout: Layou
     let (mut notes, mut problems): (Vec<_>, Vec<_>) = report.causes().partition(|one| one.severity == Severity::Note);
     problems.retain(|problem| omit < Omit::Risks || !can_wait(problem, report));
     notes.retain(|note| {
-        !(omit >= Omit::Notes && !is_essential(note)
+        !(omit >= Omit::Notes && !note.is_essential()
             || is_running_change(note)
             || is_urgent && note.code == Code::PdbMissing)
     });
@@ -72,7 +67,7 @@ impl Block<'_> {
         let (indent, is_wide) = (self.indent, self.layout.width == Width::Wide);
         let (word, prefix_style) = label(cause);
         let prefix = format!("{word:indent$}");
-        let is_brief = self.omit >= Omit::Explanations && (!is_essential(cause) || can_wait(cause, report));
+        let is_brief = self.omit >= Omit::Explanations && (!cause.is_essential() || can_wait(cause, report));
         let with_code = |finding: &MergedFinding| format!("{} [{}]", finding.message, finding.code);
         let message = if is_wide {
             with_code(cause)
