@@ -1,5 +1,7 @@
 //! `resume`, `undo` and `history`: earlier runs.
 
+use std::collections::BTreeMap;
+
 use itertools::Itertools;
 
 use super::Context;
@@ -244,7 +246,8 @@ pub async fn list(args: HistoryArgs, context: &Context) -> Result<(), Failure> {
     }
     let screen = context.ui.screen();
     if args.names.is_empty() && args.run.is_none() {
-        let workloads = all_runs(args.journal_args.location(), context, &cluster).await?;
+        let workloads =
+            all_runs(&context.namespaces.scope(&cluster), args.journal_args.location(), context, &cluster).await?;
         if workloads.is_empty() {
             context.ui.status(if context.namespaces.scope(&cluster) == Scope::All {
                 "there are no runs"
@@ -285,7 +288,8 @@ async fn print_run_list(
     cluster: &Cluster,
 ) -> Result<(), Failure> {
     let mut runs: Vec<StoredRun> = if args.names.is_empty() {
-        let workloads = all_runs(args.journal_args.location(), context, cluster).await?;
+        let workloads =
+            all_runs(&context.namespaces.scope(cluster), args.journal_args.location(), context, cluster).await?;
         workloads.into_iter().flat_map(|(_, found)| found.runs).collect()
     } else {
         let journals = open_journals(&args.names, &args.journal_args, context, cluster).await?;
@@ -337,7 +341,7 @@ async fn open_journals<'c>(
             }
         },
         [] => vec![single_unfinished_workload(
-            runs_by_workload(&context.one_namespace(cluster)?, journal_args.location(), context, cluster).await?,
+            all_runs(&context.one_namespace(cluster)?, journal_args.location(), context, cluster).await?,
         )?],
         [_, _, ..] => return Err(Failure::new(FailureKind::Usage, "specify one StatefulSet")),
     };
@@ -363,32 +367,32 @@ fn single_unfinished_workload(workloads: Vec<(WorkloadRef, StoredRuns)>) -> Resu
     }
 }
 
-/// The runs in the selected namespace, or in each one that has a StatefulSet.
+/// The runs in one namespace, or in each one that has a StatefulSet.
 async fn all_runs(
-    location: JournalLocation,
-    context: &Context,
-    cluster: &Cluster,
-) -> Result<Vec<(WorkloadRef, StoredRuns)>, Failure> {
-    let scope = context.namespaces.scope(cluster);
-    if scope != Scope::All {
-        return runs_by_workload(&scope, location, context, cluster).await;
-    }
-    let (sets, mut found) = (read_statefulsets(cluster, &scope).await?.workloads, Vec::new());
-    for namespace in sets.into_iter().map(|set| set.meta.namespace).sorted().dedup() {
-        found.extend(runs_by_workload(&Scope::One(namespace), location, context, cluster).await?);
-    }
-    Ok(found)
-}
-
-/// The runs of all StatefulSets of one namespace. The number of requests does not depend on their number.
-async fn runs_by_workload(
     scope: &Scope,
     location: JournalLocation,
     context: &Context,
     cluster: &Cluster,
 ) -> Result<Vec<(WorkloadRef, StoredRuns)>, Failure> {
-    let mut workloads: Vec<_> =
-        read_statefulsets(cluster, scope).await?.workloads.iter().map(WorkloadRef::of).collect();
+    let sets: Vec<_> = read_statefulsets(cluster, scope).await?.workloads.iter().map(WorkloadRef::of).collect();
+    if *scope != Scope::All {
+        return runs_in_namespace((scope, sets), location, context, cluster).await;
+    }
+    let by_namespace = sets.into_iter().into_group_map_by(|set| set.namespace.clone());
+    let mut found = Vec::new();
+    for (namespace, sets) in BTreeMap::from_iter(by_namespace) {
+        found.extend(runs_in_namespace((&Scope::One(namespace), sets), location, context, cluster).await?);
+    }
+    Ok(found)
+}
+
+/// The runs of the StatefulSets of one namespace. The number of requests does not depend on their number.
+async fn runs_in_namespace(
+    (scope, mut workloads): (&Scope, Vec<WorkloadRef>),
+    location: JournalLocation,
+    context: &Context,
+    cluster: &Cluster,
+) -> Result<Vec<(WorkloadRef, StoredRuns)>, Failure> {
     let mut deleted = context.deleted_by_runs(cluster, scope).await;
     deleted.retain(|set| workloads.iter().all(|existing| existing.name != set.name));
     workloads.extend(deleted);

@@ -56,7 +56,7 @@ pub use scale::down::{ScaleDown, scale_down};
 pub use scale::up::{ScaleUp, scale_up};
 pub use scope::{out_of_scope, scope_reads, validate};
 pub use situation::Situation;
-pub use stop::downtime_note;
+pub use stop::{outage_note, redundancy_note};
 pub use undo::{check_reversible, lost_source, promoting_pod, undo, undo_risks, way_back};
 pub use verified::{require_verified_engine, unverified_objection};
 

@@ -71,15 +71,18 @@ fn has_one_replica(situation: &Situation<'_>) -> bool {
     situation.database.rows.iter().filter(|row| row.wanted).count() == 2
 }
 
-/// What the database lacks while a member is down, if that cannot be avoided.
-pub fn downtime_note(situation: &Situation<'_>, member: &PodName) -> Option<String> {
+/// What clients notice while a member is down, if no other one can serve them.
+pub fn outage_note(situation: &Situation<'_>, member: &PodName) -> Option<String> {
     if situation.is_alone() {
         return Some(format!("{member} is the only member: the database is DOWN until its new pod is ready"));
     }
-    if situation.is_sole_primary(member) {
-        let why = why_primary_stays(situation, member, &Overrides::default())?;
-        return Some(format!("{member} stays the primary, and writes pause until its new pod is ready: {why}"));
-    }
+    let why =
+        situation.is_sole_primary(member).then(|| why_primary_stays(situation, member, &Overrides::default()))??;
+    Some(format!("{member} stays the primary, and writes pause until its new pod is ready: {why}"))
+}
+
+/// What the primary lacks while its only replica is down.
+pub fn redundancy_note(situation: &Situation<'_>, member: &PodName) -> Option<String> {
     let is_replica = situation.topology.member(member)?.role.value() == Some(&Role::Replica);
     (is_replica && has_one_replica(situation)).then(|| format!("the primary has no replica while {member} is down"))
 }

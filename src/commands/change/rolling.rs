@@ -264,13 +264,13 @@ impl Rolling<'_> {
 /// What the primary lacks while a replica restarts.
 fn redundancy_note(situation: &Situation<'_>, action: &Action) -> Option<String> {
     let Action::Restart { pod, as_primary: false } = action else { return None };
-    planner::downtime_note(situation, pod).filter(|_| !situation.is_primary(pod) && !situation.is_alone())
+    planner::redundancy_note(situation, pod)
 }
 
 /// What clients notice if the member that accepts their writes restarts.
 fn outage_note(situation: &Situation<'_>, action: &Action) -> Option<String> {
     let Action::Restart { pod, as_primary } = action else { return None };
-    let note = || planner::downtime_note(situation, pod).unwrap_or_else(|| format!("writes fail while {pod} restarts"));
+    let note = || planner::outage_note(situation, pod).unwrap_or_else(|| format!("writes fail while {pod} restarts"));
     (*as_primary || situation.is_alone()).then(note)
 }
 

@@ -269,8 +269,11 @@ fn restart_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<S
     let empty_dirs = volumes
         .filter(|volume| volume.kind == EphemeralKind::EmptyDir)
         .map(|volume| format!("the data of {pod_name} in emptyDir {} is deleted with the pod", volume.name));
-    let mut notes: Vec<String> =
-        empty_dirs.chain(situation.restart_note()).chain(super::downtime_note(situation, &member.row.pod)).collect();
+    let mut notes: Vec<String> = empty_dirs
+        .chain(situation.restart_note())
+        .chain(super::outage_note(situation, &member.row.pod))
+        .chain(super::redundancy_note(situation, &member.row.pod))
+        .collect();
     if situation.workload.when_scaled == ClaimPolicy::Delete {
         notes.push("do not scale the StatefulSet during the migration: whenScaled is Delete".to_owned());
     }
