@@ -277,7 +277,7 @@
   options:
     - get the permission to create pods/exec
 - codes: [probe-failed]
-  texts: [kubelet]
+  texts: [cannot reach the kubelet, the kubelet of its node cannot be reached]
   options:
     - check {node}; a failed node stays Ready for up to a minute => describe node {node}
 - codes: [probe-failed]
