@@ -26,7 +26,7 @@ pub(crate) use facts::state::{broken_reason, start_failure};
 use itertools::Itertools;
 
 use crate::model::{
-    ContainerName, Finding, NodeName, Phase, Pod, Probe, Recognised, Snapshot, Topology, Uid, Workload,
+    Code, ContainerName, Finding, NodeName, Phase, Pod, Probe, Recognised, Snapshot, Topology, Uid, Workload,
 };
 use facts::context::{DatabaseContext, SetContext};
 use facts::index::Index;
@@ -88,8 +88,10 @@ pub fn witnesses(snapshot: &Snapshot, criteria: &Criteria) -> Vec<Vec<Witness>> 
             .filter(|one| one.is_acute())
             .sorted_by_key(|one| !one.is_cause());
         // Events show whether a probe causes the clean restarts of a ready pod.
-        (acute.len() > 0 || database.pods().any(|pod| crash_looping_container(pod, index.now()).is_some()))
-            .then_some(())?;
+        let restarts = database.pods().any(|pod| crash_looping_container(pod, index.now()).is_some());
+        // Its remedy is a migration, whose plan needs the attachments.
+        let shares_node = facts.iter().flat_map(|set| &set.findings).any(|one| one.code == Code::NodeShared);
+        (acute.len() > 0 || restarts || shares_node).then_some(())?;
         let members = acute.flat_map(|one| evidence::witnesses(&database, one)).unique_by(|(_, member)| &member.name);
         let witnesses = members.filter_map(|(set, member)| {
             let (pod, container) = (member.pod?, evidence::container(set, member, &recognised.engine)?);

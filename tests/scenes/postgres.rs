@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use crate::cluster::Kind;
 use crate::exec::prints;
 use crate::recorded;
+use crate::report::finding;
 use crate::scene::Scene;
 
 /// The objects of a manifest on three nodes with local volumes.
@@ -60,6 +61,22 @@ fn members_are_not_probed_while_a_step_waits_for_a_pod() {
     migration.wait_until("three more reads", |_| count("/statefulsets") >= reads + 3);
     assert_eq!(count("/db-0/exec"), probes);
     migration.interrupt().expect_exit(130);
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn the_suggested_migration_separates_members_that_share_a_node() {
+    let scene = Scene::in_namespace("shop");
+    scene.add_stateful_set("db", "postgres:17", 3);
+    scene.cluster(|cluster| cluster.make_node("node-2"));
+    scene.cluster(|cluster| cluster.has_scheduler = true);
+    answer_probes(&scene);
+    let report = scene.status("db");
+    let option = &finding(&report, "node-shared")["options"][0];
+    let command = option["command"].as_str().unwrap_or_else(|| panic!("{option}"));
+    scene.shell(&format!("{command} --yes")).expect_exit(0);
+    assert_eq!(scene.object("pods/db-2")["spec"]["nodeName"], "node-2");
+    assert!(!scene.status("db")["findings"].to_string().contains("node-shared"));
 }
 
 /// The state of a pod in a healthy cluster.

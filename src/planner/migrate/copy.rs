@@ -5,6 +5,7 @@ use super::{
     MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, downtime_phase, evict,
     eviction_phase, reattach_notes, restart_notes, stays_cordoned_note,
 };
+use crate::analyze::facts::Row;
 use crate::engine::FollowEmpty;
 use crate::model::{Node, NodeName, Objection, Rule};
 use crate::phrase::{bytes, kubectl, quantity};
@@ -297,18 +298,17 @@ fn retained_notes(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Str
     copied.collect()
 }
 
+/// Notes on the members that run on the node to which one moves.
+pub(super) fn neighbour_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>, target: &str) -> Vec<String> {
+    let is_on_target = |row: &Row| row.node.as_ref().is_some_and(|node| node.0 == target);
+    let neighbours = situation.database.rows.iter().filter(|row| !is_on_target(member.row) && is_on_target(row));
+    neighbours.map(|row| format!("{} runs on {target} too: a failure of that node takes both down", row.pod)).collect()
+}
+
 fn notes(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Relocation) -> Vec<String> {
-    let target = &relocation.target.node.name;
-    let neighbours = situation
-        .database
-        .rows
-        .iter()
-        .filter(|row| !member.stays && row.node.as_ref().is_some_and(|node| node.0 == *target));
-    let shared =
-        neighbours.map(|row| format!("{} runs on {target} too: a failure of that node takes both down", row.pod));
     reattach_notes(situation, member)
         .into_iter()
-        .chain(shared)
+        .chain(neighbour_notes(situation, member, &relocation.target.node.name))
         .chain(stays_cordoned_note(member))
         .chain(restart_notes(situation, member))
         .collect()

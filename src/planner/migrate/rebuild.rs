@@ -1,8 +1,8 @@
 //! Plans a rebuild: the member starts with empty volumes on its own node or another one, and resyncs from the other members.
 
 use super::copy::{
-    API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, guard_sources, relocate, stage_step,
-    undo_by,
+    API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, guard_sources, neighbour_notes, relocate,
+    stage_step, undo_by,
 };
 use super::{
     MemberVolume, MemberVolumes, Migrate, MoveSteps, downtime_phase, evict, eviction_phase, restart_notes,
@@ -189,11 +189,13 @@ pub(super) fn plan_rebuild(
     // The scheduler places a member whose volumes other nodes can mount.
     let is_local = member.volumes.iter().any(|one| situation.pinned_node(one.volume).is_some());
     let to = relocation.required_node().or_else(|| is_local.then(|| target.name()));
+    let neighbours = to.iter().flat_map(|node| neighbour_notes(situation, member, node.as_str()));
+    let notes = notes(situation, member, relocation, &fill).into_iter().chain(neighbours).collect();
     MoveSteps {
         summary: summary(member, to.as_ref(), fill.clone.is_some()),
         to,
         retained_notes: vec![retained_note(situation, relocation, member.is_absent)],
-        notes: notes(situation, member, relocation, &fill),
+        notes,
         confirmations: Vec::from_iter(silent.map(|node| node_off_confirmation(node.as_str()))),
         max_downtime: None,
         phases: until_swapped.chain([resync]).collect(),
