@@ -1,6 +1,6 @@
 # Another member was promoted while db-0 was down
 # cause: volume-full persistentvolumeclaim/data-db-0
-# shows: starts as a replica
+# shows: promote db --to db-1
 apiVersion: v1
 kind: List
 items:

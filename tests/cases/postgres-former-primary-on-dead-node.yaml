@@ -1,6 +1,6 @@
 # db-1 was promoted by hand; there is no Service for writes
 # cause: node-not-ready node/node-1
-# shows: starts as a replica of db-1
+# shows: promote db --to db-1
 apiVersion: v1
 kind: List
 items:

@@ -2,7 +2,7 @@
 # after constructed
 # A person would say: db-0 must start as a replica
 # cause: pod-missing pod/db-0
-# shows: starts as a replica of db-1
+# shows: promote db --to db-1
 apiVersion: v1
 kind: List
 items:

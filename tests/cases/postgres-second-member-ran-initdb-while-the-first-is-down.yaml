@@ -1,7 +1,7 @@
 # db-1 was never promoted, and db-0 has the data
 # cause: separate-cluster pod/db-1
 # cause: volume-node-cordoned persistentvolume/pv-0
-# never: starts as a replica of db-1
+# never: fence it first
 apiVersion: v1
 kind: List
 items:

@@ -278,6 +278,35 @@ fn two_primaries(engine: Engine, promote: &str) {
     assert_mended(&db, "one of two primaries is kept");
 }
 
+/// The node of the primary fails, and somebody promotes a replica by hand.
+fn replaced_by_hand(engine: Engine, promote: &str) {
+    let db = Database::start(engine, "by-hand");
+    let node = db.node_to_fail();
+    let dead = node.kill();
+    node.until_down();
+    db.sh(&db.pod(1), promote);
+    let (fenced, _) = db.type_command(&db.suggested(&format!("--to {}", db.pod(1))));
+    assert_eq!(fenced.code, 0, "{fenced:?}");
+    db.until_written(1);
+    db.forget_writes();
+
+    drop(dead);
+    db.namespace.until_unscheduled(&db.pod(0));
+    let (rejoin, _) = db.type_command(&db.printed(&fenced.stderr, "--to").expect("a way to rejoin"));
+    rebuild_if_printed(&db, &rejoin);
+    assert_mended(&db, "a primary that was replaced by hand is fenced, and rejoins");
+}
+
+#[test]
+fn a_postgresql_primary_that_was_replaced_by_hand_does_not_return_as_a_second_one() {
+    replaced_by_hand(POSTGRES, "psql -U postgres -c 'SELECT pg_promote()'");
+}
+
+#[test]
+fn a_redis_master_that_was_replaced_by_hand_does_not_return_as_a_second_one() {
+    replaced_by_hand(REDIS, "REDISCLI_AUTH=not-a-secret redis-cli REPLICAOF NO ONE");
+}
+
 #[test]
 fn one_of_two_primaries_of_postgresql_is_kept() {
     two_primaries(POSTGRES, "psql -U postgres -c 'SELECT pg_promote()'");

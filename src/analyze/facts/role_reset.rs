@@ -73,8 +73,11 @@ pub(crate) fn may_return_as_primary(
     });
     let is_source =
         topology.members.iter().filter_map(|member| member.source.as_ref()).any(|host| ordinal.is_host(host));
+    // A switchover creates it for the member that it demotes.
+    let has_slot = topology.slots.iter().any(|slot| slot.reader.as_ref() == Some(&ordinal.name));
     is_down
         && is_replaced
+        && !has_slot
         && (is_source || ordinal.ordinal == context.workload.first_ordinal)
         && topology.has_manual_roles()
 }

@@ -57,18 +57,17 @@ impl SafetyCheck<'_, '_> {
 
     /// The member of a pod that is not ready counts for the cluster if it responds.
     fn check_unready(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
+        if role_reset::may_return_as_primary(self.database, self.context, self.topology, ordinal) {
+            found.push(
+                Rule::FormerPrimary.objection(Unknowable, "it may be the former primary, and start as a second one"),
+            );
+        }
         if ordinal.pod.is_none() {
             return;
         }
         self.check_new_pod(ordinal, found);
         if self.topology.has_role(&ordinal.name) {
             self.check_remaining_members(ordinal, found);
-        }
-        let has_slot = self.topology.slots.iter().any(|slot| slot.reader.as_ref() == Some(&ordinal.name));
-        if !has_slot && role_reset::may_return_as_primary(self.database, self.context, self.topology, ordinal) {
-            found.push(
-                Rule::FormerPrimary.objection(Unknowable, "it may be the former primary, and start as a second one"),
-            );
         }
     }
 

@@ -31,8 +31,7 @@ const KEEP_MEMBER_DOWN: [Code; 8] = [
 ];
 
 /// What comes before these remedies.
-const DEMOTE_FIRST: &str =
-    "first, if {pod} was the primary when it went down, make sure that it starts as a replica of {primary}";
+const FENCE_FIRST: &str = "if {pod} was the primary, fence it first, to avoid two primaries";
 
 /// Messages of Kubernetes and of the engines, with their causes.
 static SYMPTOMS: LazyLock<Vec<Advice>> = LazyLock::new(|| parse(include_str!("symptoms.yaml")));
@@ -217,7 +216,8 @@ pub(crate) fn apply<'a>(
         }
         let may_return = |ordinal| role_reset::may_return_as_primary(database, around.set, topology, ordinal);
         if KEEP_MEMBER_DOWN.contains(&code) && around.ordinal.is_some_and(may_return) {
-            finding.options.splice(..0, around.fill(DEMOTE_FIRST, checked).map(|action| Remedy::new(action, None)));
+            let fence = |action| Remedy::new(action, around.command(Named::Repair));
+            finding.options.splice(..0, around.fill(FENCE_FIRST, checked).map(fence));
         }
     }
 }

@@ -33,7 +33,8 @@ pub fn repair(
 ) -> Result<Option<Plan>, Refusal> {
     let primary = member_server(situation, to).ok().filter(|_| !super::transfer::applies(situation));
     let Some(primary) = primary else { return Ok(None) };
-    if situation.is_primary(to) && situation.topology.has_manual_roles() && !situation.is_sole_primary(to) {
+    let has_rivals = !situation.is_sharded() && !two_primaries::rivals(situation, to).is_empty();
+    if situation.is_primary(to) && situation.topology.has_manual_roles() && has_rivals {
         return two_primaries::keep(situation, &primary, request, id, now).map(Some);
     }
     let fenced = failover::fenced_members(situation).filter(|_| situation.is_primary(to));

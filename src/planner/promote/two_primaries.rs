@@ -1,4 +1,6 @@
 //! The plan that keeps one of several primaries. The others are fenced with their volumes, and then rejoin or are rebuilt.
+//!
+//! A member that is down counts as one of them if it may start as a primary.
 
 use itertools::Itertools;
 use jiff::Timestamp;
@@ -6,11 +8,19 @@ use jiff::Timestamp;
 use super::clients::{check_route, repair_routing};
 use super::repair::{blocked_members, engine_steps, guard};
 use super::{Promote, check_roles_known, common_objections, failover, role_reset, unexpected_primary};
+use crate::analyze::facts::Row;
 use crate::engine::{FailedPrimary, MemberServer};
-use crate::model::{Member, Objection, PodName, Rule};
+use crate::model::{Objection, PodName, Rule};
 use crate::phrase::list;
 use crate::plan::{Confirmation, Effect, Goal, OnFailure, Phase, Plan, RunId, Step, Undo};
 use crate::planner::{Refusal, Situation};
+
+/// The members besides `to` that accept writes, or may do so when they start.
+pub(super) fn rivals(situation: &Situation<'_>, to: &PodName) -> Vec<PodName> {
+    let may_return = |row: &&Row| row.objections.iter().any(|one| one.rule == Rule::FormerPrimary);
+    let down = situation.database.rows.iter().filter(may_return).map(|row| &row.pod);
+    situation.topology.primaries().map(|member| &member.pod).chain(down).filter(|pod| *pod != to).cloned().collect()
+}
 
 /// Redirect the clients, fence the other primaries, attach their replicas.
 pub(super) fn keep(
@@ -23,11 +33,10 @@ pub(super) fn keep(
     let to = &primary.name();
     let refused =
         |objections| Refusal { operation: format!("{}, keep {to} as the primary", situation.display()), objections };
-    let others: Vec<&Member> = situation.topology.primaries().filter(|member| member.pod != *to).collect();
-    let names: Vec<PodName> = others.iter().map(|member| member.pod.clone()).collect();
+    let names = rivals(situation, to);
     let fenced: Vec<FailedPrimary> =
         names.iter().map(|pod| failover::locate(situation, pod)).try_collect().map_err(|one| refused(vec![one]))?;
-    let loss = others.iter().map(|member| describe_loss(member, to)).join("; ");
+    let loss = names.iter().map(|pod| describe_loss(situation, pod, to)).join("; ");
 
     let clients = repair_routing(situation, primary, None);
     let mut objections = [objections(situation, to, &names, request), clients.objections].concat();
@@ -67,7 +76,7 @@ pub(super) fn keep(
 
 fn objections(situation: &Situation<'_>, to: &PodName, others: &[PodName], request: &Promote) -> Vec<Objection> {
     let mut found = common_objections(situation);
-    found.extend(check_roles_known(situation, &blocked_members(situation, to)));
+    found.extend(check_roles_known(situation, &[&blocked_members(situation, to), others].concat()));
     found.extend(
         request.expected.iter().filter(|pod| !situation.is_primary(pod)).map(|pod| unexpected_primary(to, pod)),
     );
@@ -76,7 +85,9 @@ fn objections(situation: &Situation<'_>, to: &PodName, others: &[PodName], reque
     if situation.statefulsets().count() > 1 || *to != set.pod_name(set.first_ordinal) {
         found.extend(role_reset::check_fixed_roles(situation));
         found.extend(role_reset::check_roles_last(situation, [to]));
-        let routes = others.iter().filter_map(|pod| situation.routes.to(pod).value().copied().zip(situation.pod(pod)));
+        // The clients of one that is down have lost it already.
+        let running = others.iter().filter(|pod| situation.is_primary(pod));
+        let routes = running.filter_map(|pod| situation.routes.to(pod).value().copied().zip(situation.pod(pod)));
         let has_route = situation.routes.to(to).value().is_some_and(|route| route.can_follow());
         let stranded = routes.filter(|(route, _)| !has_route || !route.fixed.is_empty());
         found.extend(stranded.flat_map(|(route, pod)| check_route(situation, route, pod)));
@@ -84,10 +95,9 @@ fn objections(situation: &Situation<'_>, to: &PodName, others: &[PodName], reque
     found
 }
 
-fn describe_loss(Member { pod, unshared, .. }: &Member, to: &PodName) -> String {
-    unshared
-        .as_ref()
-        .map_or_else(|| format!("{pod} may have writes that {to} lacks"), |data| format!("{pod} has {data}"))
+fn describe_loss(situation: &Situation<'_>, pod: &PodName, to: &PodName) -> String {
+    let unshared = situation.topology.member(pod).and_then(|member| member.unshared.as_ref());
+    unshared.map_or_else(|| format!("{pod} may have writes that {to} lacks"), |data| format!("{pod} has {data}"))
 }
 
 fn irreversible(step: Step) -> Step {
