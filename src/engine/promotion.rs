@@ -201,6 +201,8 @@ pub struct FailedPrimary {
     pub node: Option<NodeName>,
     /// False if that node cannot confirm that the pod has stopped, or mount a volume.
     pub node_ready: bool,
+    /// A failed or deleted node that still has one of its volumes attached, although its pod was replaced by one on a working node.
+    pub former_node: Option<NodeName>,
 }
 
 impl FailedPrimary {
@@ -212,9 +214,9 @@ impl FailedPrimary {
         }
     }
 
-    /// Its node, if that is not ready, or deleted.
+    /// The node on which it has run, if that is not ready, or deleted.
     pub fn lost_node(&self) -> Option<&NodeName> {
-        self.node.as_ref().filter(|_| !self.node_ready)
+        self.node.as_ref().filter(|_| !self.node_ready).or(self.former_node.as_ref())
     }
 
     /// Refuses a failover with a member that cannot replicate from the candidate. The override leaves it out.

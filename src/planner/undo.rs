@@ -234,8 +234,6 @@ pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
         let set = &run.plan.workload;
         let command = kubectl("stateful promote {} --to {} -n {}", &[&set.name, candidate, &set.namespace]);
         refuse(past).hint(format!("`{command}` exchanges the volumes again"))
-    } else if matches!(run.plan.goal, Goal::Promote { failover: true, .. } | Goal::Exchange { .. }) {
-        refuse(format!("{past}: the old primary can only return as a replica"))
     } else {
         let hint = can_return.then(|| "to start it with its older data on its old node, pass --volume old".to_owned());
         Objection { hint, ..refuse(format!("{past}: {why}")) }

@@ -116,7 +116,6 @@ pub(super) fn write_consequences(out: &mut String, plan: &Plan, screen: &Screen)
         (step, if is_hidden { format!("{number} ({})", step.effect) } else { number.to_string() })
     });
     lines.extend(named.find_map(|(step, number)| match &step.undo {
-        Undo::PointOfNoReturn { .. } if !has_way_back(plan) => Some(("no undo", format!("after step {number}"))),
         Undo::PointOfNoReturn { why, .. } => Some(("no undo", format!("after step {number}; {why}"))),
         Undo::Impossible { why } => Some(("no undo", format!("of step {number}: {why}"))),
         Undo::Reverse(_) | Undo::NotNeeded { .. } => None,
@@ -124,11 +123,6 @@ pub(super) fn write_consequences(out: &mut String, plan: &Plan, screen: &Screen)
     lines.extend(plan.accepted.iter().map(ToString::to_string).unique().map(|text| ("risk", text)));
     lines.extend(plan.confirmations.iter().map(|one| ("confirm", one.statement.clone())));
     write_labelled(out, lines, screen);
-}
-
-/// Whether the text of a point of no return applies: an engine words it for a plain switchover.
-pub(super) fn has_way_back(plan: &Plan) -> bool {
-    !matches!(plan.goal, Goal::Exchange { .. } | Goal::Promote { failover: true, .. })
 }
 
 /// Writes the block above a question, without its empty lines.
@@ -166,9 +160,7 @@ fn cost(plan: &Plan) -> Vec<(&'static str, String)> {
         };
         vec![("data", data.to_owned()), ("clients", summary)]
     } else if let Goal::ScaleDown { .. } = plan.goal {
-        let fate = if plan.steps().any(|step| step.effect.deleted_storage().is_some()) { "DELETED" } else { "kept" };
-        let clients = "lose their connections to each removed member".to_owned();
-        vec![("data", format!("the PVCs of each removed member are {fate}")), ("clients", clients)]
+        vec![("data", summary), ("clients", "lose their connections to each removed member".to_owned())]
     } else {
         vec![("result", summary)]
     }

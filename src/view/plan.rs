@@ -16,6 +16,9 @@ const INDENT: usize = 6;
 /// Rows of a question and its answer.
 const QUESTION_ROWS: usize = 2;
 
+/// Rows of the table above a promotion, with two candidates.
+const CANDIDATE_ROWS: usize = 4;
+
 /// How much of each step is shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Detail {
@@ -39,6 +42,9 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
         }
         let mut end = String::new();
         phases::write_consequences(&mut end, plan, screen);
+        // A name is typed on a line of its own.
+        let rows_around = plan.goal.new_primary().map_or(0, |_| CANDIDATE_ROWS) + plan.confirmations.len().min(1);
+        let screen = &Screen { height: screen.height.map(|height| height.saturating_sub(rows_around)), ..*screen };
         return join_with_hint(out, "-o wide shows each step with its checks, timeout and undo", &end, screen);
     }
     if !plan.summary.is_empty() && plan.confirmations.is_empty() {
@@ -52,7 +58,7 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
         point_of_no_return(&mut out, plan, index, screen);
         draw_step(&mut out, index, step, screen);
         if detail >= Detail::Checks {
-            draw_checks(&mut out, step, phases::has_way_back(plan), screen);
+            draw_checks(&mut out, step, screen);
         }
         if detail == Detail::Operations {
             draw_operations(&mut out, "runs       ", &step.effect, screen);
@@ -76,10 +82,15 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
 
 /// Puts a hint between two parts of a plan, unless it would push the headline off the screen.
 pub(super) fn join_with_hint(mut out: String, hint: &str, end: &str, screen: &Screen) -> String {
-    if screen.height.is_none_or(|height| out.lines().count() + end.lines().count() + QUESTION_ROWS < height) {
+    if fits(out.lines().count() + 1 + end.lines().count(), screen) {
         Paragraph { prefix: "  ", prefix_style: PLAIN, body: hint, body_style: DIM, indent: 4 }.write(&mut out, screen);
     }
     out + end
+}
+
+/// Whether so many rows are still on the screen with the question.
+pub(super) fn fits(rows: usize, screen: &Screen) -> bool {
+    screen.height.is_none_or(|height| rows + QUESTION_ROWS <= height)
 }
 
 /// What the user accepts comes last, so that it is still on the screen with the question.
@@ -254,7 +265,7 @@ fn draw_step(out: &mut String, index: usize, step: &Step, screen: &Screen) {
         .write(out, screen);
 }
 
-fn draw_checks(out: &mut String, step: &Step, has_way_back: bool, screen: &Screen) {
+fn draw_checks(out: &mut String, step: &Step, screen: &Screen) {
     let describe = |checks: &[crate::plan::Check]| {
         let descriptions: Vec<String> = checks.iter().map(ToString::to_string).collect();
         descriptions.join("; ")
@@ -265,7 +276,7 @@ fn draw_checks(out: &mut String, step: &Step, has_way_back: bool, screen: &Scree
         Some(done_when) => ("done when  ", format!("{done_when} (timeout {timeout})")),
         None => ("timeout    ", timeout),
     };
-    let lines = [("requires   ", describe(&step.requires)), end, ("undo       ", undo(&step.undo, has_way_back))];
+    let lines = [("requires   ", describe(&step.requires)), end, ("undo       ", undo(&step.undo))];
     for (word, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
         let prefix = format!("{:INDENT$}{word}", "");
         Paragraph { prefix: &prefix, prefix_style: DIM, body, body_style: PLAIN, indent: prefix.len() }
@@ -291,12 +302,11 @@ fn effect_result(step: &Step) -> Option<String> {
     Some(format!("the command succeeds in {}", pod.name))
 }
 
-fn undo(undo: &Undo, has_way_back: bool) -> String {
+fn undo(undo: &Undo) -> String {
     match undo {
         Undo::Reverse(reversal) => reversal.effect.to_string(),
         Undo::NotNeeded { why } => format!("not needed: {why}"),
         Undo::Impossible { why } => format!("not possible: {why}"),
-        Undo::PointOfNoReturn { by, .. } if !has_way_back => format!("only before this step is done: {}", by.effect),
         Undo::PointOfNoReturn { by, why } => format!("before this step is done: {}; afterwards: {why}", by.effect),
     }
 }
@@ -324,7 +334,7 @@ mod tests {
         let mut step = Step::observed(Effect::SetReplicas { from: 3, to: 2 }, done, undo, Timeout::seconds(30));
         let first_line = |step: &Step| {
             let mut out = String::new();
-            draw_checks(&mut out, step, true, &Screen::PLAIN);
+            draw_checks(&mut out, step, &Screen::PLAIN);
             out.lines().next().unwrap().trim().to_owned()
         };
         step.ensures.push(Check::Set(SetHas::ReadyPods(2)));

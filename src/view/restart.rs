@@ -61,6 +61,32 @@ impl Outline {
 
 /// Writes the actions of a rolling restart; with details, each with its plan.
 pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
+    let consequences = outline.consequences.iter().flat_map(|Consequences { data, clients, irreversible }| {
+        [("data", (*data).to_owned()), ("clients", clients.clone()), ("no undo", (*irreversible).to_owned())]
+    });
+    let risks = outline.accepted.iter().map(ToString::to_string).unique().map(|text| ("risk", text));
+    let mut end = String::new();
+    phases::write_labelled(&mut end, consequences.chain(risks).collect(), screen);
+    let mut out = actions(outline, Summaries::Shown, screen);
+    if detail == Detail::Effect {
+        if !plan::fits(out.lines().count() + end.lines().count(), screen) {
+            out = actions(outline, Summaries::Omitted, screen);
+        }
+        return plan::join_with_hint(out, "-o wide shows the steps of each action, with their checks", &end, screen);
+    }
+    out.extend(outline.plans().map(|one| format!("\n{}", plan::plan(one, detail, screen))));
+    out + &end
+}
+
+/// Whether each action has the summary of its plan. The consequences below them say the same in short.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Summaries {
+    Shown,
+    Omitted,
+}
+
+/// Writes the headline, the actions and the notes.
+fn actions(outline: &Outline, summaries: Summaries, screen: &Screen) -> String {
     let mut out = String::new();
     let write = |out: &mut String, prefix: &str, body: &str, body_style| {
         Paragraph { prefix, prefix_style: DIM, body, body_style, indent: prefix.len().max(2) }.write(out, screen);
@@ -69,31 +95,25 @@ pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
     out += &plan::notes(&outline.findings, screen);
     for (number, Action { description, plan }) in (1..).zip(&outline.actions) {
         write(&mut out, &format!("  {number:>2}  "), description, HEADLINE);
-        for line in plan.iter().flat_map(particulars) {
+        for line in plan.iter().flat_map(|plan| particulars(plan, summaries)) {
             write(&mut out, "      ", &line, PLAIN);
         }
     }
     for note in &outline.notes {
         write(&mut out, "  - ", note, PLAIN);
     }
-    let consequences = outline.consequences.iter().flat_map(|Consequences { data, clients, irreversible }| {
-        [("data", (*data).to_owned()), ("clients", clients.clone()), ("no undo", (*irreversible).to_owned())]
-    });
-    let risks = outline.accepted.iter().map(ToString::to_string).unique().map(|text| ("risk", text));
-    let mut end = String::new();
-    phases::write_labelled(&mut end, consequences.chain(risks).collect(), screen);
-    if detail == Detail::Effect {
-        return plan::join_with_hint(out, "-o wide shows the steps of each action, with their checks", &end, screen);
-    }
-    out.extend(outline.plans().map(|one| format!("\n{}", plan::plan(one, detail, screen))));
-    out + &end
+    out
 }
 
 /// The parts of a plan that the description of its action does not imply.
-fn particulars(plan: &Plan) -> Vec<String> {
+fn particulars(plan: &Plan, summaries: Summaries) -> Vec<String> {
     let is_restart = matches!(plan.goal, Goal::Restart { .. } | Goal::Migrate { .. });
     let steps = plan.steps().filter(|step| is_restart && !step.effect.operations().is_empty());
-    let texts = [&plan.summary].into_iter().chain(&plan.notes).chain(&plan.interim_notes);
+    let texts = (summaries == Summaries::Shown)
+        .then_some(&plan.summary)
+        .into_iter()
+        .chain(&plan.notes)
+        .chain(&plan.interim_notes);
     steps.map(|step| step.effect.to_string()).chain(texts.filter(|text| !text.is_empty()).cloned()).collect()
 }
 

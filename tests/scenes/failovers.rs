@@ -18,6 +18,22 @@ fn a_failover_redirects_a_service_that_was_left_at_a_replica() {
 }
 
 #[test]
+fn a_failover_asks_for_the_node_from_which_the_primary_was_force_deleted() {
+    let scene = postgres();
+    scene.cluster(|cluster| cluster.make_node("node-4"));
+    set_not_ready(&scene, "node-4");
+    let source =
+        json!({"persistentVolumeName": scene.object("persistentvolumeclaims/data-db-0")["spec"]["volumeName"]});
+    let spec = json!({"attacher": "disk.example.com", "nodeName": "node-4", "source": source});
+    scene.add("volumeattachments", json!({"metadata": {"name": "old"}, "spec": spec, "status": {"attached": true}}));
+    scene.exec(|_, call| postgres_answer(call, &[0]));
+    let plan = scene.run(&["promote", "db", "--failover", "--dry-run"]).expect_exit(0);
+    assert!(plan.contains("node/node-4 is powered off") && !plan.contains("unfence"), "{plan:?}");
+    let refused = scene.run(&["promote", "db", "--failover", "--accept-loss", "any", "--yes"]).expect_exit(4);
+    assert!(refused.contains("node-4") && scene.changes().is_empty(), "{refused:?}");
+}
+
+#[test]
 fn a_failover_can_leave_out_a_standby_that_has_diverged() {
     const FAILOVER: [&str; 6] = ["promote", "db", "--failover", "--to", "1", "--dry-run"];
     let scene = postgres();
@@ -68,9 +84,10 @@ fn a_failover_warns_of_ordinary_acts_that_would_stop_writes() {
     let scene = postgres();
     scene.exec(|_, call| postgres_answer(call, &[0]));
     let plan = scene.run(&["promote", "db", "--failover", "--to", "1", "--dry-run"]).expect_exit(0);
-    for note in
-        ["if service/db-rw has a manifest, select db-1 there", "do not delete pod/db-1 before db-0 has rejoined"]
-    {
+    for note in [
+        "if that has a manifest, select db-1 there",
+        "do not delete pod/db-1: with OrderedReady, it would wait for db-0",
+    ] {
         assert!(plan.contains(note), "{plan:?}");
     }
 }

@@ -118,6 +118,7 @@ impl StatefulSet {
             volumes: Vec::new(),
             node: Some("node".into()),
             node_ready: true,
+            former_node: None,
         };
         OldPrimary::Failed(failed)
     }

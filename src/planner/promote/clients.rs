@@ -142,12 +142,14 @@ pub(in crate::planner) fn plan_routing(
             }
         }
     }
-    if !routes.is_empty() {
+    let manifests: Vec<_> = manifest_notes(&services, &clients.steps).collect();
+    // Each of those names its route.
+    if routes.len() > manifests.len() {
         clients.notes.push(format!("clients connect through {}", crate::phrase::list(&routes)));
     }
     let unchanged = selectorless.iter().filter(|service| !redirected.contains(&service.meta.name.as_str()));
     clients.notes.extend(unchanged.map(|service| selectorless_note(situation.snapshot, service, from)));
-    clients.notes.extend(manifest_notes(&services, &clients.steps).chain(pooler_notes(situation.snapshot, &services)));
+    clients.notes.extend(manifests.into_iter().chain(pooler_notes(situation.snapshot, &services)));
     clients
 }
 
@@ -313,11 +315,12 @@ fn manifest_notes(services: &[&Service], steps: &[Step]) -> impl Iterator<Item =
     steps.iter().filter_map(|step| {
         let Effect::SetServiceSelector { service: ObjectRef { name, uid }, to, .. } = &step.effect else { return None };
         let is_in_chart = services.iter().any(|one| one.meta.uid == *uid && gitops::helm_release(one).is_some());
-        Some(if is_in_chart {
-            format!("unless the chart selects {to} for service/{name}, {}", gitops::HELM_UPGRADE)
+        let risk = if is_in_chart {
+            format!("unless the chart selects {to} there, {}", gitops::HELM_UPGRADE)
         } else {
-            format!("if service/{name} has a manifest, select {to} there too: applying the old one stops writes")
-        })
+            format!("if that has a manifest, select {to} there too: applying the old one stops writes")
+        };
+        Some(format!("clients connect through service/{name}; {risk}"))
     })
 }
 

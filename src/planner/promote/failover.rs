@@ -50,16 +50,9 @@ fn cordoned_node<'f>(situation: &Situation<'_>, failed: &'f FailedPrimary) -> Op
     failed.node.as_ref().filter(is_cordoned).filter(|_| situation.pinned_node_of(&failed.pod).is_some())
 }
 
-/// A failed or deleted node that still has a volume of the primary attached, although its pod was replaced by one on a working node.
-fn former_node<'s>(situation: &'s Situation<'_>, failed: &FailedPrimary) -> Option<&'s NodeName> {
-    failed.node.as_ref().filter(|_| failed.node_ready)?;
-    let mut volumes = situation.snapshot.volumes_of(situation.set_of(failed.pod.as_str()), &failed.pod);
-    volumes.find_map(|(_, volume)| situation.stranded_on(volume))
-}
-
 /// The node that the user must confirm to be off.
-fn silent_node<'f>(situation: &'f Situation<'_>, failed: &'f FailedPrimary) -> Option<&'f NodeName> {
-    former_node(situation, failed).or(failed.node.as_ref()).filter(|node| situation.is_silent(node))
+fn silent_node<'f>(situation: &Situation<'_>, failed: &'f FailedPrimary) -> Option<&'f NodeName> {
+    failed.lost_node().filter(|node| situation.is_silent(node))
 }
 
 /// Preconditions of the promotion: the failed primary is fenced, unless a failover manager decides who accepts writes,
@@ -95,7 +88,7 @@ pub(in crate::planner) fn confirmations(
     request: &Promote,
 ) -> Vec<Confirmation> {
     let off = silent_node(situation, failed).map(|node| Confirmation {
-        statement: format!("node/{node} is powered off; if it is only cut off, there will be two primaries"),
+        statement: format!("node/{node} is powered off; if only cut off, there are two primaries"),
         word: node.to_string(),
     });
     let may_lose = request.failover != Some(AcceptedLoss::Bytes(0));
@@ -108,7 +101,7 @@ fn can_move(situation: &Situation<'_>, failed: &FailedPrimary) -> bool {
     let can_use = |node: &Node| {
         node.is_ready() && !node.unschedulable && volumes().all(|(_, volume)| volume.is_accessible_from(node))
     };
-    failed.lost_node().is_some()
+    !failed.node_ready
         && situation.topology.has_manual_roles()
         && situation.pinned_node_of(&failed.pod).is_none()
         && situation.snapshot.nodes.iter().any(can_use)
@@ -365,7 +358,7 @@ pub(in crate::planner) fn rejoin(
 pub(in crate::planner) fn absent(situation: &Situation<'_>, failed: &FailedPrimary) -> AbsentMember {
     let is_fenced = !situation.topology.has_failover_manager();
     let cordoned = cordoned_node(situation, failed).filter(|_| failed.lost_node().is_none());
-    let node = failed.lost_node().or(cordoned).or(former_node(situation, failed)).cloned();
+    let node = failed.lost_node().or(cordoned).cloned();
     AbsentMember { pod: failed.pod.clone(), node, is_cordoned: cordoned.is_some(), is_fenced }
 }
 
@@ -373,8 +366,7 @@ pub(in crate::planner) fn absent(situation: &Situation<'_>, failed: &FailedPrima
 pub(in crate::planner) fn can_start(situation: &Situation<'_>, failed: &FailedPrimary) -> Result<(), String> {
     let mut fenced = unresponsive(situation);
     fenced.retain(|pod| situation.is_fenced(pod));
-    let lost = failed.lost_node().or(former_node(situation, failed));
-    match (lost, cordoned_node(situation, failed), awaited_member(situation, &failed.pod, &fenced)) {
+    match (failed.lost_node(), cordoned_node(situation, failed), awaited_member(situation, &failed.pod, &fenced)) {
         (Some(node), ..) => Err(format!("node/{node} is down")),
         (_, Some(node), _) => Err(format!("node/{node} is cordoned")),
         (.., Some(first)) => Err(format!("{first} must rejoin first (OrderedReady)")),
@@ -424,9 +416,8 @@ fn awaited_member<'p>(
 
 /// A note if the new primary would not be recreated while other members are down.
 fn ordered_ready_note(situation: &Situation<'_>, to: &PodName) -> Option<String> {
-    awaited_member(situation, to, &unresponsive(situation)).map(|from| {
-        format!("do not delete pod/{to} before {from} has rejoined: with OrderedReady, it is not recreated until then")
-    })
+    awaited_member(situation, to, &unresponsive(situation))
+        .map(|from| format!("do not delete pod/{to}: with OrderedReady, it would wait for {from}"))
 }
 
 /// Finds the failed primary: a member whose role is unknown, while all that respond are replicas.
@@ -593,6 +584,9 @@ pub(in crate::planner) fn locate(situation: &Situation<'_>, name: &PodName) -> R
     }
     let node = situation.node_of(name).cloned().or_else(|| situation.pinned_node_of(name));
     let node_ready = node.as_ref().is_none_or(|node| situation.node(node).is_some_and(Node::is_ready));
+    let mut attached = situation.snapshot.volumes_of(situation.set_of(name.as_str()), name);
+    let stranded = attached.find_map(|(_, volume)| situation.stranded_on(volume));
+    let former_node = stranded.filter(|_| node.is_some() && node_ready).cloned();
     let server = situation.pod(name).filter(|_| node_ready).and_then(|_| member_server(situation, name).ok());
     let running =
         server.filter(|server| situation.pod(name).is_some_and(|pod| keeps_running(situation, pod, &server.container)));
@@ -607,6 +601,7 @@ pub(in crate::planner) fn locate(situation: &Situation<'_>, name: &PodName) -> R
         volumes,
         node,
         node_ready,
+        former_node,
     })
 }
 
@@ -645,6 +640,7 @@ mod tests {
             volumes: Vec::new(),
             node: Some("node-1".into()),
             node_ready: true,
+            former_node: None,
         };
         let situation = Situation::new(&cluster.snapshot, &set.meta.uid, None, &criteria).expect("the set");
         let checks = promotion_preconditions(&situation, &failed, vec!["db-2".into()]);

@@ -26,7 +26,7 @@ use crate::model::{
     Uid, Workload,
 };
 use crate::phrase::{bytes, kubectl, list};
-use crate::plan::{Check, Goal, ObjectRef, Plan, Run, RunId, SafeTo, Timeout};
+use crate::plan::{Check, Goal, ObjectRef, Plan, Run, RunId, SafeTo, Timeout, Undo};
 use clients::{ClientRouting, plan_failover_routing, plan_routing, sessions_note};
 use exchange::Exchange;
 use old_primary::{is_safe_restart_recorded, next_restart_backoff, replace_pod};
@@ -646,7 +646,24 @@ fn assemble_plan(
     if let Some(first) = plan.steps_mut().next() {
         first.requires.push(Check::Safe(SafeTo::Promote(to.clone())));
     }
+    explain_point_of_no_return(&mut plan);
     plan
+}
+
+/// An engine words its promotion for a plain switchover, from which another one leads back.
+fn explain_point_of_no_return(plan: &mut Plan) {
+    let reason = if let Goal::Exchange { candidate, failover: false, .. } = &plan.goal {
+        format!("promote {candidate} again to switch back")
+    } else if matches!(plan.goal, Goal::Promote { failover: true, .. } | Goal::Exchange { .. }) {
+        "the old primary can only return as a replica".to_owned()
+    } else {
+        return;
+    };
+    for step in plan.steps_mut() {
+        if let Undo::PointOfNoReturn { why, .. } = &mut step.undo {
+            why.clone_from(&reason);
+        }
+    }
 }
 
 /// Notes on the replicas that the plan does not attach to the new primary.

@@ -43,13 +43,15 @@ fn a_plan_fits_and_ends_with_data_and_clients() {
         ("postgres", "rebuild db-2"),
         ("postgres", "restart db"),
         ("postgres", "scale-down db --by 1"),
+        ("postgres", "migrate db --storage-class fast --size 50Gi"),
         ("two-statefulsets-of-a-chart", "promote db-read-0"),
         ("dead-node", "failover db"),
     ] {
         let screen = screen(&scenes::named(scene), &format!("{command} -n shop --dry-run"));
-        let plan = &screen[screen.find("plan for").unwrap_or_else(|| panic!("{screen}"))..];
-        let (_, end) = plan.rsplit_once("\n\n").unwrap();
-        assert!(rows(plan) <= ROWS + 1 && end.starts_with("  data ") && end.contains("\n  clients "), "{screen}");
+        let (_, end) = screen.rsplit_once("\n\n").unwrap();
+        assert!(end.starts_with("  data ") && end.contains("\n  clients "), "{screen}");
+        // The question takes the row of "dry run", and one more; a name is typed on a third.
+        assert!(rows(&screen) + usize::from(end.contains("  confirm ")) <= ROWS, "{screen}");
     }
 }
 

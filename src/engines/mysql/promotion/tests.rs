@@ -219,6 +219,7 @@ fn failed_primary(runs: bool, node_ready: bool) -> OldPrimary {
         volumes: Vec::new(),
         node: Some("node-1".into()),
         node_ready,
+        former_node: None,
     })
 }
 
@@ -459,6 +460,7 @@ fn a_repair_rejoins_a_fenced_primary_with_the_credentials_of_a_replica_or_the_sa
         volumes: Vec::new(),
         node: Some("node-3".into()),
         node_ready: true,
+        former_node: None,
     };
     let (pods, outputs, workload) =
         (pods(), ["db-0", "db-1"].map(|name| answer(MY, "healthy", name)), Workload::default());

@@ -185,6 +185,7 @@ fn failover_by(mut outputs: Vec<ProbeOutput>, loss_output: Option<&str>, node_re
         volumes: Vec::new(),
         node: Some("node-1".into()),
         node_ready,
+        former_node: None,
     };
     crate::engines::tests::allow_running(plan_promotion(
         &Workload::default(),

@@ -68,6 +68,7 @@ impl Scene {
             volumes: Vec::new(),
             node: Some("node-1".into()),
             node_ready,
+            former_node: None,
         };
         self.promotion_by(OldPrimary::Failed(failed), SwitchoverPath::Auto, "postgres:17", Known::Value(0))
     }

@@ -229,6 +229,7 @@ fn failed_primary(pod: &str) -> FailedPrimary {
         volumes: Vec::new(),
         node: Some("node-1".into()),
         node_ready: true,
+        former_node: None,
     }
 }
 
