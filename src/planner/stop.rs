@@ -76,8 +76,10 @@ pub fn outage_note(situation: &Situation<'_>, member: &PodName) -> Option<String
     if situation.is_alone() {
         return Some(format!("{member} is the only member: the database is DOWN until its new pod is ready"));
     }
-    let why =
-        situation.is_sole_primary(member).then(|| why_primary_stays(situation, member, &Overrides::default()))??;
+    if !situation.is_sole_primary(member) {
+        return None;
+    }
+    let why = why_primary_stays(situation, member, &Overrides::default())?;
     Some(format!("{member} stays the primary, and writes pause until its new pod is ready: {why}"))
 }
 

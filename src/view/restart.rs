@@ -78,7 +78,7 @@ pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
     out + &end
 }
 
-/// Whether each action has the summary of its plan. The consequences below them say the same in short.
+/// Whether each action has the summary of its plan. On a short screen they give way to the consequences of the whole.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Summaries {
     Shown,

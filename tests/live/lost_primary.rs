@@ -286,7 +286,7 @@ fn replaced_by_hand(engine: Engine, promote: &str) {
     node.until_down();
     db.sh(&db.pod(1), promote);
     let (fenced, _) = db.type_command(&db.suggested(&format!("--to {}", db.pod(1))));
-    assert_eq!(fenced.code, 0, "{fenced:?}");
+    assert!(fenced.code == 0 && fenced.stderr.contains("power off node/"), "{fenced:?}");
     db.until_written(1);
     db.forget_writes();
 

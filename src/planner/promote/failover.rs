@@ -403,6 +403,12 @@ fn still_running_note(failed: &FailedPrimary) -> Option<String> {
     })
 }
 
+/// A note if the fence cannot reach a primary, because its node may only be cut off.
+pub(super) fn cut_off_note(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<String> {
+    let (node, pod) = (silent_node(situation, failed)?, &failed.pod);
+    Some(format!("power off node/{node}: if it is only cut off, {pod} accepts writes from connected clients"))
+}
+
 /// The first of the members that are `down` for which the controller waits before it creates the pod of `member`.
 fn awaited_member<'p>(
     situation: &Situation<'_>,

@@ -50,7 +50,9 @@ pub(super) fn keep(
         .objections
         .iter()
         .map(|one| format!("the replicas are not changed, and may need a `rebuild`: {}", one.measured));
-    let notes = notes.chain(attach.notes).collect();
+    // Unlike a failover, this promotes nobody: it need not wait until such a node is off.
+    let cut_off = fenced.iter().filter_map(|one| failover::cut_off_note(situation, one));
+    let notes = cut_off.chain(notes).chain(attach.notes).collect();
     let fence = fenced.iter().flat_map(|one| failover::fence(situation, one, None, None)).map(irreversible);
     // An abandoned run may have fenced it.
     let unfence = situation.is_fenced(to).then(|| failover::set_fence(to, &situation.bound_volumes(to), false));

@@ -50,13 +50,13 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
         Refusal { operation, objections }
     })?;
     let (mut phases, mut notes) = (Vec::new(), Vec::new());
-    let (mut needs_scale_up, mut is_stale, mut is_drained) = (false, false, false);
+    let (mut needs_scale_up, mut is_stale, mut all_drained) = (false, false, true);
     for (row, to) in situation.removed(request.to).zip((request.to..set.replicas).rev()) {
         // If the whole database stops, its members keep their slots and votes, so that they can start together again.
         let stops_all = situation.remaining(request.to).next().is_none();
         let removal = removal(situation, &row.pod, if stops_all { 0 } else { to }, request.throttle);
         is_stale |= removal.stale_volume_reason.is_some();
-        is_drained |= removal.drains_data;
+        all_drained &= removal.drains_data;
         needs_scale_up |= is_stale || !removal.after.is_empty();
         notes.extend(sessions_note(row));
         notes.extend(claim_notes(situation, row, &removal, request));
@@ -77,7 +77,7 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
     notes.extend(situation.engine.addition.note.filter(|_| request.to == 2).map(str::to_owned));
     notes.extend(gitops::revert_notes(situation, request.to));
     let goal = Goal::ScaleDown { from: set.replicas, to: request.to };
-    let summary = match (set.claim_templates.is_empty(), request.delete_pvcs, is_drained) {
+    let summary = match (set.claim_templates.is_empty(), request.delete_pvcs, all_drained) {
         (true, ..) => "a removed member has no PVC of its own: its local data ends with its pod",
         (false, true, _) => "the PVCs of each removed member are DELETED",
         (false, false, true) => "each removed member is drained first; its PVCs are kept, without data",

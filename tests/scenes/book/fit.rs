@@ -48,7 +48,8 @@ fn a_plan_fits_and_ends_with_data_and_clients() {
         ("dead-node", "failover db"),
     ] {
         let screen = screen(&scenes::named(scene), &format!("{command} -n shop --dry-run"));
-        let (_, end) = screen.rsplit_once("\n\n").unwrap();
+        let (plan, end) = screen.rsplit_once("\n\n").unwrap();
+        assert!(plan.contains("plan for"), "{screen}");
         assert!(end.starts_with("  data ") && end.contains("\n  clients "), "{screen}");
         // The question takes the row of "dry run", and one more; a name is typed on a third.
         assert!(rows(&screen) + usize::from(end.contains("  confirm ")) <= ROWS, "{screen}");
