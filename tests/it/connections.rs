@@ -464,6 +464,7 @@ fn queries_are_skipped_after_several_pods_did_not_respond() {
     assert_eq!(outcome.code(), Some(0), "{}", outcome.screen());
     assert!(outcome.stdout().contains("no response within 500ms"), "{}", outcome.screen());
     assert!(outcome.stdout().contains("not queried: no response to other queries for 1s"), "{}", outcome.screen());
-    // Querying all of them, 16 at a time, would take 19 s.
-    assert!(outcome.took < Duration::from_secs(12), "{:?}", outcome.took);
+    // A few rounds of 16.
+    let queries = server.requests().iter().filter(|request| request.path.contains("/exec")).count();
+    assert!((1..100).contains(&queries), "{queries}");
 }
