@@ -142,6 +142,8 @@ pub(crate) struct Cluster {
     pub(crate) spreads_pods: bool,
     /// How often the StatefulSet controller is the first to replace a deleted PVC of a pending pod.
     pub(crate) pvc_races: usize,
+    /// A PVC whose binding the scheduler misses until the PVC changes again, with its version at that moment.
+    pub(crate) missed_binding: Option<(&'static str, Option<Value>)>,
     /// The data on the PVs.
     pub(crate) disks: Disks,
     /// The pods whose server has got a command to shut down.
@@ -165,6 +167,7 @@ impl Cluster {
             has_scheduler: false,
             spreads_pods: false,
             pvc_races: usize::MAX,
+            missed_binding: None,
             disks: Disks::default(),
             shutdowns: Vec::new(),
             log_file: "",

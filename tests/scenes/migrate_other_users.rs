@@ -56,6 +56,16 @@ fn a_copy_continues_after_a_pod_or_the_new_pvc_was_deleted() {
     }
 }
 
+#[test]
+fn a_member_starts_although_the_scheduler_has_missed_the_binding_of_its_pvc() {
+    let scene = during_the_copy(|cluster| cluster.missed_binding = Some(("data-db-0", None)));
+    assert_runs_on(&scene, "node-4", &scene.run(&MIGRATE).expect_exit(0));
+    assert_eq!(scene.cluster(|cluster| cluster.missed_binding.clone()), None);
+    let annotations = &scene.object("persistentvolumeclaims/data-db-0")["metadata"]["annotations"];
+    assert!(annotations["kubectl-stateful.io/retry-binding"].is_null(), "{annotations}");
+    assert_no_leftovers(&scene);
+}
+
 /// Rows 10 and 20.
 #[test]
 fn a_killed_migration_is_resumed_after_the_pod_was_deleted() {

@@ -143,12 +143,25 @@ impl Cluster {
             && pvcs_of(pod).all(can_mount)
     }
 
+    fn misses_binding(&mut self, pod: &Value) -> bool {
+        let missed = self.missed_binding.clone().filter(|(name, _)| pvcs_of(pod).any(|claim| claim == *name));
+        let Some((name, seen)) = missed else { return false };
+        let version = self.claim(name).map(|claim| claim["metadata"]["resourceVersion"].clone());
+        self.missed_binding = (seen.is_none() || seen == version).then_some((name, version));
+        self.missed_binding.is_some()
+    }
+
     fn assign_node(&mut self, pod: &Value) {
         let load = |node: &&Value| self.names("pods", |pod| pod["spec"]["nodeName"] == name_of(node)).len();
         let Some(node) = self.all("nodes").into_iter().filter(|node| self.fits(pod, node)).min_by_key(load) else {
             return;
         };
         let node = name_of(node).to_owned();
+        if self.misses_binding(pod) {
+            let message = "0/4 nodes are available: pod has unbound immediate PersistentVolumeClaims.";
+            let refused = json!({"type": "PodScheduled", "status": "False", "message": message});
+            return self.change(&format!("pods/{}", name_of(pod)), json!({"status": {"conditions": [refused]}}));
+        }
         let unbound =
             pvcs_of(pod).filter_map(|claim| self.claim(claim)).filter(|claim| claim["spec"]["volumeName"].is_null());
         for claim in unbound.cloned().collect::<Vec<_>>() {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::StageProgress;
 use super::fence::{EXPLANATION, Fence, is_fenced};
-use super::migrate::{BIND_COMPLETED, replacement_claim};
+use super::migrate::{BIND_COMPLETED, RETRY_ANNOTATION, replacement_claim};
 use crate::cluster::{ClusterError, Pv, Pvc, RequestMode};
 use crate::model::{DATA_SINCE_ANNOTATION, FENCE_LABEL, FENCED_UID, Uid, parse_quantity};
 use crate::plan::{BoundVolume, ObjectRef, Rebinding, ReboundClaim};
@@ -164,6 +164,9 @@ fn next_claim(old: &Pvc, volume: &Pv, planned: &ReboundClaim, is_fenced: bool) -
     if is_fenced {
         // The controller takes it for a PVC that has lost its volume.
         (annotations[BIND_COMPLETED], annotations[FENCE_LABEL]) = (json!("yes"), json!(EXPLANATION));
+    } else {
+        // Its removal from the bound PVC wakes a scheduler that has missed the binding.
+        annotations[RETRY_ANNOTATION] = json!("true");
     }
     claim
 }

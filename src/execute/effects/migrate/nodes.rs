@@ -6,7 +6,7 @@
 use k8s_openapi::api::core::v1::{Node, Pod};
 use serde_json::{Value, json};
 
-use super::Migration;
+use super::{Migration, RETRY_ANNOTATION};
 use crate::cluster::{ClusterError, RequestMode, Stored};
 use crate::execute::effects::nodes::set_taint;
 use crate::execute::effects::{StageProgress, elements, statefulset};
@@ -18,6 +18,9 @@ const CORDONED_BY: &str = "kubectl-stateful.io/cordoned-by";
 
 /// The annotation of a node that another user has cordoned, while a run has uncordoned it for the return of its member.
 const UNCORDONED_BY: &str = "kubectl-stateful.io/uncordoned-by";
+
+/// Part of the scheduler's message about a PVC that is not bound.
+const UNBOUND_CLAIMS: &str = "unbound immediate PersistentVolumeClaims";
 
 /// The toleration of a migration's taint.
 pub(super) fn toleration(key: &str) -> Value {
@@ -121,8 +124,22 @@ impl Migration<'_> {
         let keys = node.taints().iter().map(|taint| taint.key.as_str());
         let keys: Vec<&str> = keys.filter(|key| key.starts_with(RELOCATION_TAINT)).collect();
         let was_added = self.add_tolerations(&pod, &keys, RequestMode::Apply).await?;
-        let why = pod.scheduling_failure().filter(|_| !was_added).map(|why| format!(" ({why})")).unwrap_or_default();
+        let failure = pod.scheduling_failure().filter(|_| !was_added);
+        if failure.is_some_and(|why| why.contains(UNBOUND_CLAIMS)) {
+            self.retry_scheduling().await?;
+        }
+        let why = failure.map(|why| format!(" ({why})")).unwrap_or_default();
         Ok(StageProgress::Waiting(format!("{member} is not scheduled on {} yet{why}", target.node.name)))
+    }
+
+    /// Makes the scheduler look at the PVCs again, which are bound by now. It may have missed that, and then waits for their next change,
+    /// or for five minutes: <https://github.com/kubernetes/kubernetes/issues/93552>. [`Self::rebind_claims`] removes the annotation.
+    async fn retry_scheduling(&self) -> Result<(), ClusterError> {
+        let patch = json!({"metadata": {"annotations": {RETRY_ANNOTATION: "true"}}});
+        for relocated in &self.relocation.claims {
+            self.claims().patch(&relocated.claim.name, &patch).await?;
+        }
+        Ok(())
     }
 
     /// Adds tolerations to the member's pod, and returns whether any was missing.

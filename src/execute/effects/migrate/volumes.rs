@@ -30,7 +30,7 @@ pub(in crate::execute::effects) const BIND_COMPLETED: &str = "pv.kubernetes.io/b
 /// The annotation of a PV that lets its controller clear the reference to the PVC.
 pub(in crate::execute::effects) const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
 
-/// Set on a PVC whose PV has changed. The volume controller compares the two only when the PVC changes, or after 15 s.
+/// Changes a PVC, so that controllers look at it again. The volume controller otherwise notices a change of its PV only after 15 s.
 pub(in crate::execute::effects) const RETRY_ANNOTATION: &str = "kubectl-stateful.io/retry-binding";
 
 /// The annotation of a PVC with the node that was selected for its volume.
