@@ -257,7 +257,10 @@ fn an_undo_needs_no_candidate_whose_pod_is_deleted_during_its_promotion() {
     db.kubectl("delete pod db-1");
     let undo = db.run("undo db");
     db.until_written(1);
-    db.rebuild_as_printed(&undo.stderr);
+    // If the kill comes before the journal has the step, the candidate is still a standby.
+    if db.printed(&undo.stderr, "rebuild").is_some() {
+        db.rebuild_as_printed(&undo.stderr);
+    }
     assert_settled(&db, "an undo without the candidate");
 }
 

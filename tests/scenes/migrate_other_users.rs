@@ -56,6 +56,7 @@ fn a_copy_continues_after_a_pod_or_the_new_pvc_was_deleted() {
     }
 }
 
+/// Row 60.
 #[test]
 fn a_member_starts_although_the_scheduler_has_missed_the_binding_of_its_pvc() {
     let scene = during_the_copy(|cluster| cluster.missed_binding = Some(("data-db-0", None)));
