@@ -164,6 +164,12 @@ impl<K: Metadata<Ty = ObjectMeta> + DeserializeOwned> Api<'_, K> {
         patch["metadata"]["resourceVersion"] = json!(read.version());
         self.patch(read.name(), &patch).await
     }
+
+    /// Sets annotations of the object that was read, and removes those that are null. Fails if another object has its name by now.
+    pub(crate) async fn annotate(&self, read: &Stored<K>, annotations: Value) -> Result<(), ClusterError> {
+        let patch = json!({"metadata": {"uid": read.uid(), "annotations": annotations}});
+        self.patch(read.name(), &patch).await.map(drop)
+    }
 }
 
 impl Api<'_, StatefulSet> {

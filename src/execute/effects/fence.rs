@@ -8,7 +8,7 @@
 //! ```
 
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::StageProgress;
 use super::migrate::{BOUND_BY_CONTROLLER, RETRY_ANNOTATION, replacement_claim};
@@ -54,18 +54,19 @@ impl Fence<'_> {
                 continue;
             }
             if claim.phase() == "Bound" {
-                self.annotate(
-                    &claim,
-                    json!({FENCE_LABEL: EXPLANATION, POSITION_ANNOTATION: null, RETRY_ANNOTATION: claim.version()}),
-                )
-                .await?;
+                self.claims()
+                    .annotate(
+                        &claim,
+                        json!({FENCE_LABEL: EXPLANATION, POSITION_ANNOTATION: null, RETRY_ANNOTATION: claim.version()}),
+                    )
+                    .await?;
                 return Ok(StageProgress::Waiting(format!(
                     "pvc/{} is still bound to pv/{}",
                     claim.name(),
                     volume.name()
                 )));
             }
-            self.annotate(&claim, json!({FENCE_LABEL: EXPLANATION, RETRY_ANNOTATION: null})).await?;
+            self.claims().annotate(&claim, json!({FENCE_LABEL: EXPLANATION, RETRY_ANNOTATION: null})).await?;
         }
         Ok(StageProgress::Done)
     }
@@ -79,14 +80,15 @@ impl Fence<'_> {
             }
             // A provisioner erases a PV with the policy `Delete` while its phase is still `Released`.
             if is_fenced(&volume) || claim.phase() != "Bound" || volume.phase() != "Bound" {
-                self.annotate(&claim, json!({RETRY_ANNOTATION: claim.version()})).await?;
+                self.claims().annotate(&claim, json!({RETRY_ANNOTATION: claim.version()})).await?;
                 return Ok(StageProgress::Waiting(format!("pvc/{} is not bound yet", claim.name())));
             }
             if let Some(policy) = volume.label(FENCE_LABEL) {
                 let patch = json!({"metadata": {"labels": {FENCE_LABEL: null}}, "spec": {"persistentVolumeReclaimPolicy": policy}});
                 self.persistent_volumes().patch_unchanged(&volume, patch).await?;
             }
-            self.annotate(&claim, json!({FENCE_LABEL: null, POSITION_ANNOTATION: null, RETRY_ANNOTATION: null}))
+            self.claims()
+                .annotate(&claim, json!({FENCE_LABEL: null, POSITION_ANNOTATION: null, RETRY_ANNOTATION: null}))
                 .await?;
         }
         Ok(StageProgress::Done)
@@ -95,7 +97,7 @@ impl Fence<'_> {
     /// Records what a helper pod has read on the volumes.
     pub(in crate::execute) async fn record_position(&self, report: &str) -> Result<(), ClusterError> {
         let Some(first) = self.volumes.first() else { return Ok(()) };
-        self.annotate(&self.read(first).await?.0, json!({POSITION_ANNOTATION: report})).await
+        self.claims().annotate(&self.read(first).await?.0, json!({POSITION_ANNOTATION: report})).await
     }
 
     /// Binds each fenced PV to a temporary PVC.
@@ -110,7 +112,7 @@ impl Fence<'_> {
                 Some(lent) if lent.phase() == "Bound" && volume.claim_uid() == lent.uid() => continue,
                 Some(lent) => {
                     self.refer(&volume, &name, Some(lent.uid())).await?;
-                    self.annotate(&lent, json!({RETRY_ANNOTATION: lent.version()})).await?;
+                    self.claims().annotate(&lent, json!({RETRY_ANNOTATION: lent.version()})).await?;
                 }
                 None => {
                     self.refer(&volume, &name, None).await?;
@@ -175,11 +177,6 @@ impl Fence<'_> {
             "spec": {"claimRef": {"name": name, "uid": uid, "resourceVersion": null}},
         });
         self.persistent_volumes().patch_unchanged(volume, patch).await
-    }
-
-    async fn annotate(&self, claim: &Pvc, annotations: Value) -> Result<(), ClusterError> {
-        let patch = json!({"metadata": {"uid": claim.uid(), "annotations": annotations}});
-        self.claims().patch(claim.name(), &patch).await.map(drop)
     }
 
     pub(super) fn claims(&self) -> Api<'_, PersistentVolumeClaim> {

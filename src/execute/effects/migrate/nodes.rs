@@ -135,9 +135,10 @@ impl Migration<'_> {
     /// Makes the scheduler look at the PVCs again, which are bound by now. It may have missed that, and then waits for their next change,
     /// or for five minutes: <https://github.com/kubernetes/kubernetes/issues/93552>. [`Self::rebind_claims`] removes the annotation.
     async fn retry_scheduling(&self) -> Result<(), ClusterError> {
-        let patch = json!({"metadata": {"annotations": {RETRY_ANNOTATION: "true"}}});
         for relocated in &self.relocation.claims {
-            self.claims().patch(&relocated.claim.name, &patch).await?;
+            if let Some(claim) = self.claims().find(&relocated.claim.name).await? {
+                self.claims().annotate(&claim, json!({RETRY_ANNOTATION: "true"})).await?;
+            }
         }
         Ok(())
     }

@@ -298,9 +298,7 @@ impl Migration<'_> {
             let is_bound = claim.phase() == "Bound";
             let needs_retry = !is_bound && desired.phase() == "Bound";
             if needs_retry != claim.annotation(RETRY_ANNOTATION).is_some() {
-                let annotations = json!({RETRY_ANNOTATION: needs_retry.then_some("true")});
-                let patch = json!({"metadata": {"uid": claim.uid(), "annotations": annotations}});
-                self.claims().patch(name, &patch).await?;
+                self.claims().annotate(claim, json!({RETRY_ANNOTATION: needs_retry.then_some("true")})).await?;
                 return Ok(unbound);
             }
             if !is_bound {
