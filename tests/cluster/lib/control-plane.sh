@@ -18,6 +18,11 @@ api_start() {
     ip addr add "$HOST/24" dev "$BRIDGE"
     ip link set "$BRIDGE" up
   fi
+  # Without this route, the host would send packets for Services and for the pods of missing nodes to its default gateway.
+  # Unlike a route of the type "unreachable", it ends with the bridge.
+  ip route replace "$NETWORK" dev "$BRIDGE"
+  # The host is the default gateway of the nodes, and would pass their packets on if it forwards for others, as for Docker.
+  sysctl -qw "net.ipv4.conf.$BRIDGE.forwarding=0"
   service control-plane/etcd "$BIN/etcd" --data-dir "$STATE/etcd" --unsafe-no-fsync --heartbeat-interval=500 --election-timeout=2500 --backend-batch-interval=1s --quota-backend-bytes=8589934592 \
     --listen-client-urls "http://$LOOPBACK:2379" --advertise-client-urls "http://$LOOPBACK:2379" \
     --listen-peer-urls "http://$LOOPBACK:2380" --initial-advertise-peer-urls "http://$LOOPBACK:2380" --initial-cluster "default=http://$LOOPBACK:2380"

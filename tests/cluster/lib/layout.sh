@@ -29,6 +29,7 @@ name_set() {
 #   10.X.64.0/18 services, 10.X.N+128.0/24 the pods of node N; 127.X.0.1 for the control plane only
 addresses_set() {
   local net=$((100 + $1))
+  NETWORK=10.$net.0.0/16
   HOST=10.$net.0.1
   LOOPBACK=127.$net.0.1
   SERVICES=10.$net.64.0/18
